@@ -30,6 +30,7 @@ pub mod secret;
 pub mod settings;
 mod sizes;
 pub mod sources;
+mod sso;
 mod store;
 #[cfg(test)]
 mod tests;

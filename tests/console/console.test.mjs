@@ -1,57 +1,9 @@
-// Tests the console in Chromium. Each test also fails if the browser logs an error, or a request leaves the origin.
+// Tests the pages that find and repair failures.
 import assert from 'node:assert/strict';
 import { readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, test } from 'node:test';
-import { setTimeout as sleep } from 'node:timers/promises';
 
-import { launch, requireTool, signIn } from './browser.mjs';
-import { Sample } from './sample.mjs';
-
-const TIMEOUT = 60_000;
-const browser = await launch();
-after(() => browser.close());
-
-async function until(what, condition) {
-  for (const end = Date.now() + TIMEOUT; !(await condition()); await sleep(200)) assert.ok(Date.now() < end, `timed out: ${what}`);
-}
-
-/** Defines a test with a gateway of its own. `statuses` are the error statuses that its pages may have. */
-function scenario(name, { sections, statuses = [] }, run) {
-  test(name, async () => {
-    const [sample, context, faults] = [await new Sample().start(sections), await browser.newContext(), []];
-    context.setDefaultTimeout(TIMEOUT);
-    const page = await context.newPage();
-    page.on('console', (message) => {
-      const isExpected = statuses.some((status) => message.text().includes(`a status of ${status}`));
-      if (message.type() === 'error' && !isExpected) faults.push(message.text());
-    });
-    page.on('pageerror', (error) => faults.push(error.message));
-    page.on('dialog', (dialog) => faults.push(`a script ran: ${dialog.message()}`));
-    page.on('request', (request) => new URL(request.url()).origin === sample.origin || faults.push(request.url()));
-    const visit = {
-      open: (path) => page.goto(`${sample.origin}/console${path}`),
-      text: () => page.locator('main').innerText(),
-      sees: (text) => page.locator('main').getByText(text).first().waitFor(),
-      follow: (name) => page.getByRole('link', { name }).first().click(),
-      press: (name) => page.getByRole('button', { name, exact: true }).click(),
-      /** Loads a page until it has the text, because records reach the history a moment later. */
-      finds: (path, text) => until(`${path} shows ${text}`, async () => (await visit.open(path)) && (await visit.text()).includes(text)),
-      async signInAs(token = sample.token) {
-        await visit.open('');
-        await signIn(page, token);
-      },
-    };
-    try {
-      if (sections !== '') await until('the history exists', () => sample.api('GET', 'events').catch(() => false));
-      await run({ sample, page, context, ...visit });
-      assert.deepEqual(faults, []);
-    } finally {
-      await context.close();
-      await sample.stop();
-    }
-  });
-}
+import { GLOBAL, scenario, until } from './scenario.mjs';
 
 scenario('a failed event is found, explained and replayed, and its key is retried', {}, async ({ sample, page, signInAs, finds, sees, follow, press }) => {
   await sample.populate();
@@ -132,57 +84,23 @@ scenario('the live tail follows a search, whose results are replayed until the j
   await sees('cancelled');
 });
 
-const GLOBAL = '[history]\n[destinations.archive]\nurl = "$APPLICATION/archive"\nallow_private = true\n[[routes]]\nto = ["archive"]\n';
-
-scenario('a tenant reaches nothing of others, and revoking its token ends its session', { sections: GLOBAL, statuses: [400, 403, 404] }, async ({ sample, page, context, signInAs, open, finds, text }) => {
-  await sample.populate();
-  await sample.send('globex', {}, { type: 'own.event' });
-  const { delivery } = await sample.send('acme', { note: 'confidential' });
-  await until('the event is stored', () => sample.api('GET', `deliveries/${delivery}`).catch(() => false));
-  const token = await sample.api('POST', 'tokens', { name: 'portal', role: 'tenant', tenant: 'globex' });
-  await signInAs(token.secret);
-  assert.equal(page.url(), `${sample.origin}/console/tenants/globex`);
-  await finds('/tenants/globex/events', 'own.event');
-  await until('both deliveries are counted', async () => (await sample.api('GET', 'tenants/globex/activity')).total.delivered === 2);
-  await open('/tenants/globex');
-  assert.match(await text(), /Delivered\s+1\s/);
-
-  const pages = ['/events', '/rejections', '/destinations', '/parked', `/deliveries/${delivery}`, `/deliveries/${delivery}/payload`];
-  const ofTenant = ['', ...pages, '/sources', '/destinations/app', '/replays', '/replays/new', '/replays/1', '/parked/key?key=acme.orders.cus_refund'];
-  const edited = [...pages.slice(4), '/destinations/archive', '/destinations/..%2F..%2Facme%2Fdestinations%2Fapp', '%2F..%2Facme/events'];
-  for (const path of ['/tenants', ...pages, ...ofTenant.map((path) => `/tenants/acme${path}`), ...edited.map((path) => `/tenants/globex${path}`)]) {
-    assert.ok([400, 403, 404].includes((await open(path)).status()), path);
-  }
-  for (const path of ['', '/destinations', '/parked', '/events?source=acme/orders', '/rejections?source=umbrella/orders', '/parked/key?key=acme.orders.cus_refund']) {
-    assert.equal((await open(`/tenants/globex${path}`)).status(), 200, path);
-    assert.doesNotMatch(await text(), /archive|refund\.created|XXX|initech|signature/, path);
-  }
-  const post = (path, origin) => context.request.post(`${sample.origin}/console/tenants/${path}`, { form: { action: 'pause' }, headers: { origin }, maxRedirects: 0 });
-  const statuses = [await post('acme/destinations/app', sample.origin), await post('globex/destinations/app', sample.applicationUrl), await post('globex/destinations/app', sample.origin)];
-  assert.deepEqual(statuses.map((response) => response.status()), [404, 403, 303]);
-
-  const [cookie] = await context.cookies();
-  assert.deepEqual([cookie.httpOnly, cookie.sameSite, cookie.value.includes(token.secret)], [true, 'Lax', false]);
-  await sample.api('DELETE', `tokens/${token.token.id}`);
-  await open('/tenants/globex/events?state=parked');
-  await signIn(page, sample.token);
-  assert.equal(page.url(), `${sample.origin}/console/tenants/globex/events?state=parked`);
-});
-
-scenario('a wrong token is rejected, a viewer gets no actions, and signing out ends the visit', { statuses: [403] }, async ({ sample, page, open, sees, press }) => {
+scenario('a global destination is tested, paused and resumed', { sections: GLOBAL }, async ({ sample, signInAs, open, finds, sees, follow, press }) => {
   await sample.addTenant('acme');
-  await open('/sign-in?next=//example.invalid#token=wrong');
-  await press('Sign in');
-  await sees('The token is unknown');
-  await signIn(page, ` ${(await sample.api('POST', 'tokens', { name: 'support', role: 'viewer' })).secret} `);
-  await open('/tenants?name=AC');
-  await sees('acme');
-  await open('/tenants/acme/destinations/app');
-  assert.equal(await page.locator('main').getByRole('button').count(), 0);
-  await press('Sign out');
-  await page.waitForURL('**/sign-in');
-  await open('/events');
-  await sees('Token');
+  await signInAs();
+  await open('/destinations');
+  await follow('archive');
+  await press('Send a test event');
+  await sees('The test event was delivered');
+  await press('Pause');
+  await sees('This destination is paused');
+  sample.accepted = [];
+  await sample.send('acme', {});
+  await finds('', '1 event waiting');
+  assert.ok(!sample.accepted.includes('/archive {}'));
+  await follow(/archive/);
+  await press('Resume');
+  await until('the backlog is delivered', () => sample.accepted.includes('/archive {}'));
+  assert.deepEqual((await sample.api('GET', 'audit?limit=1')).items.map(({ action, object, tenant }) => [action, object, tenant]), [['resume', 'destinations/archive', undefined]]);
 });
 
 scenario('markup in any field is shown as text, and a binary payload is downloaded intact', {}, async ({ sample, page, signInAs, finds, follow, sees }) => {
@@ -226,33 +144,4 @@ scenario('pages say that the history is down', { statuses: [503] }, async ({ sam
 scenario('pages say how to turn the history on', { sections: '', statuses: [409] }, async ({ signInAs, finds }) => {
   await signInAs();
   for (const path of ['', '/events']) await finds(path, 'Add a [history] section');
-});
-
-scenario('no page has a serious accessibility violation, in either theme or on a phone', {}, async ({ sample, page, signInAs, open, finds }) => {
-  const check = async (path) => {
-    for (const [colorScheme, width] of [['light', 1280], ['dark', 375]]) {
-      await page.emulateMedia({ colorScheme });
-      await page.setViewportSize({ width, height: 800 });
-      assert.equal((await open(path)).status(), 200, path);
-      await page.evaluate(requireTool('axe-core').source);
-      const { violations } = await page.evaluate(() => axe.run({ preload: false, resultTypes: ['violations'] }));
-      const serious = violations.filter(({ impact }) => ['serious', 'critical'].includes(impact));
-      assert.deepEqual(serious.map(({ id, nodes }) => `${path} (${colorScheme}) ${id}: ${nodes[0].html}`), []);
-      assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), `${path} is wider than ${width} pixels`);
-      if (process.env.SCREENSHOTS) await page.screenshot({ path: join(process.env.SCREENSHOTS, `${colorScheme}${path.replace(/\W/g, '-')}.png`), fullPage: true });
-    }
-  };
-  // A hidden page does not update itself while it is being checked.
-  await page.addInitScript(() => Object.defineProperty(document, 'hidden', { value: true }));
-  await sample.populate();
-  for (let count = 0; count < 25; count++) await sample.sendNext();
-  await check('/sign-in');
-  await signInAs();
-  await finds('', 'initech/app');
-  const [{ delivery }] = (await sample.api('GET', 'events?state=parked')).items;
-  await sample.api('POST', 'tenants/acme/replays', { filter: { state: 'parked' } });
-  await finds('/tenants/acme/replays', 'failed');
-  const ofTenant = ['/sources', '/destinations/app', '/parked/key?key=acme.orders.cus_refund', '/replays', '/replays/new', '/replays/1'];
-  for (const path of ['', '/tenants', '/events?since=2020-01-01T00:00', '/rejections', '/destinations', '/parked', `/deliveries/${delivery}`]) await check(path);
-  for (const path of ofTenant) await check(`/tenants/acme${path}`);
 });

@@ -9,7 +9,8 @@ for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => (isRunning 
 try {
   await sample.start();
   await sample.populate();
-  console.log(`Sign in at ${sample.origin}/console/sign-in#token=${sample.token}\nCtrl-C stops the gateway and removes its data.`);
+  const portal = await sample.api('POST', 'tenants/acme/portal-links', { expires_in: '24h' });
+  console.log(`Sign in at ${sample.origin}/console/sign-in#token=${sample.token}\n\nOr open the portal of one tenant: ${portal.url}\n\nCtrl-C stops the gateway and removes its data.`);
   while (isRunning) {
     await sample.sendNext();
     await sleep(400 + 300 * Math.sin(Date.now() / 100_000));

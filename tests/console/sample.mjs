@@ -1,5 +1,5 @@
 // Runs a gateway in a temporary directory, with sample tenants and an application for their events.
-import { spawn } from 'node:child_process';
+import { execFileSync, spawn } from 'node:child_process';
 import { createHmac, randomBytes, randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -11,6 +11,7 @@ import { fileURLToPath } from 'node:url';
 
 export const TARGET = resolve(fileURLToPath(new URL('../..', import.meta.url)), process.env.CARGO_TARGET_DIR ?? 'target');
 
+const PROGRAM = join(TARGET, 'debug/hookgate');
 const SECRET = 'the secret of the sample provider';
 const TENANTS = ['acme', 'globex', 'initech'];
 const TYPES = ['order.created', 'order.paid', 'order.shipped', 'refund.created'];
@@ -19,7 +20,10 @@ const CONFIGURATION = `
 server = { listen = "127.0.0.1:0", drain_delay = "0s" }
 admin.listen = "127.0.0.1:0"
 retry = { first = "100ms", most = "2s" }
-api = { listen = "127.0.0.1:0", admin_token = "file:admin.key", encryption_keys = ["file:encryption.key"] }
+[api]
+listen = "127.0.0.1:0"
+admin_token = "file:admin.key"
+encryption_keys = ["file:encryption.key"]
 `;
 
 export class Sample {
@@ -27,17 +31,21 @@ export class Sample {
   directory = mkdtempSync(join(tmpdir(), 'hookgate-console-'));
   /** The requests that the application has accepted, as `PATH BODY`. Only the latest are kept. */
   accepted = [];
+  /** The headers of the application's latest request. */
+  latestHeaders = {};
   /** Returns the status and the body of the application's response. */
   respond = () => [200, 'ok'];
   #orders = 1000;
+  #processes = [];
 
-  /** `sections` is appended to the configuration. */
-  async start(sections = '[history]') {
+  /** `sections` is appended to the configuration, which ends with `[api]`. With `hasWorker`, another process delivers the events. */
+  async start(sections = '[history]', hasWorker = false) {
     this.application = createServer((request, response) => {
       const chunks = [];
       request.on('data', (chunk) => chunks.push(chunk)).on('end', () => {
         const body = Buffer.concat(chunks).toString();
         const [status, text] = this.respond(request.url, body);
+        this.latestHeaders = request.headers;
         if (status === 200) this.accepted = [...this.accepted.slice(-999), `${request.url} ${body}`];
         response.writeHead(status).end(text);
       });
@@ -48,24 +56,35 @@ export class Sample {
     for (const [name, text] of [['hookgate.toml', configuration], ['admin.key', this.token], ['encryption.key', randomBytes(32).toString('hex')]]) {
       writeFileSync(join(this.directory, name), text, { mode: 0o600 });
     }
-    const log = join(this.directory, 'log');
-    this.gateway = spawn(join(TARGET, 'debug/hookgate'), ['serve'], { cwd: this.directory, stdio: ['ignore', 'pipe', openSync(log, 'w')] });
-    this.exited = once(this.gateway, 'exit');
-    const [line] = await Promise.race([once(createInterface(this.gateway.stdout), 'line'), this.exited]);
-    if (typeof line !== 'string') throw new Error(`the gateway did not start:\n${readFileSync(log)}`);
+    if (hasWorker) execFileSync(PROGRAM, ['migrate'], { cwd: this.directory });
+    const line = await this.#serve(hasWorker ? 'gateway' : 'all');
+    if (hasWorker) await this.#serve('worker');
     [this.ingress, this.origin] = ['deliveries', 'api'].map((name) => line.match(`${name} +(http://[0-9.:]+)`)[1]);
     return this;
   }
 
+  /** Starts a process, and returns the line with its addresses. */
+  async #serve(role) {
+    const log = join(this.directory, `${role}.log`);
+    const child = spawn(PROGRAM, ['serve', '--role', role], { cwd: this.directory, stdio: ['ignore', 'pipe', openSync(log, 'w')] });
+    const exited = once(child, 'exit');
+    this.#processes.push([child, exited]);
+    const [line] = await Promise.race([once(createInterface(child.stdout), 'line'), exited]);
+    if (typeof line !== 'string') throw new Error(`Hookgate did not start:\n${readFileSync(log)}`);
+    return line;
+  }
+
   async stop() {
-    this.gateway?.kill('SIGKILL');
-    await this.exited;
+    for (const [child, exited] of this.#processes) {
+      child.kill('SIGKILL');
+      await exited;
+    }
     this.application.close().closeAllConnections();
     rmSync(this.directory, { recursive: true, force: true });
   }
 
-  async api(method, path, body) {
-    const response = await fetch(`${this.origin}/api/v1/${path}`, { method, headers: { authorization: `Bearer ${this.token}` }, body: JSON.stringify(body) });
+  async api(method, path, body, token = this.token) {
+    const response = await fetch(`${this.origin}/api/v1/${path}`, { method, headers: { authorization: `Bearer ${token}` }, body: JSON.stringify(body) });
     const text = await response.text();
     if (!response.ok) throw new Error(`${method} ${path}: ${text}`);
     return text && JSON.parse(text);

@@ -2,8 +2,8 @@
 
 Usage: ADMIN_TOKEN=TOKEN conformance.py GATEWAY_URL APPLICATION_URL [SEED]
 
-The gateway needs a history. It accepts no event, and each operation starts with a new destination at APPLICATION_URL, so it
-never calls a generated URL.
+The gateway needs a history and the global destination `archive`. It accepts no event, and each operation starts with a new
+destination at APPLICATION_URL, so it never calls a generated URL.
 Hypothesis writes caches to the current directory.
 """
 
@@ -62,6 +62,7 @@ ACCEPTED_BODIES: dict[str, dict[str, Any]] = {
     SOURCE: {"plugin": NAME, "secrets": {"secret": ["the secret of the GitHub webhook"]}},
     SOURCE + "/secrets/{secret}": {"value": "the next secret of the webhook", "overlap": "1h"},
     TENANT + "/limits": {},
+    TENANT + "/portal-links": {},
     TENANT + "/parked": {"action": "retry", "filter": {}},
     REPLAYS: {"filter": {}},
     PLUGIN + "/rollback": {},
@@ -85,7 +86,7 @@ class ConformanceTest:
         self.session.trust_env = False
         self.session.headers["Authorization"] = f"Bearer {os.environ['ADMIN_TOKEN']}"
         self.tenants = 0
-        self.existing = {"name": NAME, "secret": "secret", "plugin": "shop"}
+        self.existing = {"name": NAME, "secret": "secret", "plugin": "shop", "destination": "archive"}
         self.statuses: dict[str, Counter[int]] = {}
         self.failures: dict[tuple[str, str], str] = {}
 

@@ -1,4 +1,4 @@
-// Keeps pages up to date. Everything else works without this script.
+// Keeps pages up to date, reads the secret of a sign-in link, and copies and generates values. Forms work without this script.
 'use strict';
 
 const REGION = '[data-refresh]';
@@ -38,12 +38,41 @@ async function follow() {
   }
 }
 
-// A link may have a token in its fragment, which is never sent to a server. Signing in still takes a click.
-const token = document.getElementById('token');
-if (token && location.hash.startsWith('#token=')) {
-  token.value = new URLSearchParams(location.hash.slice(1)).get('token');
-  history.replaceState(null, '', location.pathname + location.search);
+// A link may have a secret in its fragment, which is never sent to a server. Signing in still takes a click.
+function readFragment() {
+  for (const name of ['token', 'code']) {
+    const [input, value] = [document.getElementById(name), new URLSearchParams(location.hash.slice(1)).get(name)];
+    if (!input || !value) continue;
+    input.value = value;
+    history.replaceState(null, '', location.pathname + location.search);
+  }
 }
+readFragment();
+addEventListener('hashchange', readFragment);
+
+addEventListener('click', ({ target }) => {
+  const { copy, generate } = target.dataset ?? {};
+  if (copy) {
+    getSelection().selectAllChildren(document.getElementById(copy));
+    // `navigator.clipboard` would need HTTPS.
+    if (document.execCommand('copy')) target.textContent = 'Copied';
+  } else if (generate) {
+    const input = document.getElementById(generate);
+    input.type = 'text';
+    input.value = `whsec_${btoa(String.fromCharCode(...crypto.getRandomValues(new Uint8Array(32))))}`;
+    input.select();
+  }
+});
+
+// Saving may take a while, and a second click would report that the first one's name is in use.
+addEventListener('submit', (event) => {
+  const form = event.target;
+  if (form.method !== 'post') return;
+  if (form.ariaBusy) event.preventDefault();
+  form.ariaBusy = 'true';
+  setTimeout(() => (form.ariaBusy = null), form.enctype === 'multipart/form-data' ? 60000 : 10000);
+});
+addEventListener('pageshow', () => document.querySelectorAll('form').forEach((form) => (form.ariaBusy = null)));
 
 // Empty fields would clutter a URL that people share.
 addEventListener('formdata', ({ target, formData }) => {

@@ -1,11 +1,10 @@
-//! Calls the management API within this process, with a visitor's token.
+//! Calls the management API within this process, on behalf of a visitor.
 
-use std::net::IpAddr;
 use std::sync::Arc;
 
 use axum::body::{Body, to_bytes};
-use axum::http::{Method, Request, StatusCode, header};
-use hookgate_control::Api;
+use axum::http::{HeaderName, Method, Request, StatusCode, header};
+use hookgate_control::{Actor, Api, Finding, ProblemDetails};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -16,6 +15,19 @@ pub(crate) struct Problem {
     pub status: u16,
     pub detail: String,
     pub hint: Option<String>,
+    /// The problems that concern single fields.
+    pub errors: Vec<Finding>,
+}
+
+impl From<ProblemDetails> for Problem {
+    fn from(details: ProblemDetails) -> Self {
+        Self {
+            status: details.status,
+            detail: details.detail,
+            hint: details.hint,
+            errors: details.errors,
+        }
+    }
 }
 
 pub(crate) type Result<T> = std::result::Result<T, Problem>;
@@ -26,6 +38,25 @@ impl Problem {
             status: status.as_u16(),
             detail: detail.to_owned(),
             hint: None,
+            errors: Vec::new(),
+        }
+    }
+
+    /// Creates a problem with the value of one field.
+    pub fn invalid(field: &str, message: &str) -> Self {
+        Self::new(StatusCode::UNPROCESSABLE_ENTITY, message).at(field)
+    }
+
+    /// Makes this a problem of one field.
+    pub fn at(self, field: &str) -> Self {
+        let finding = Finding {
+            field: field.to_owned(),
+            message: self.detail.clone(),
+            hint: self.hint.clone(),
+        };
+        Self {
+            errors: vec![finding],
+            ..self
         }
     }
 
@@ -45,45 +76,80 @@ impl Problem {
     }
 }
 
+/// A request to the API.
+pub(crate) struct ApiCall {
+    pub method: Method,
+    /// A path below `/api/v1`, with its query.
+    pub target: String,
+    pub condition: Option<(HeaderName, String)>,
+    pub body: Body,
+}
+
+impl ApiCall {
+    pub fn new(method: Method, target: &str) -> Self {
+        Self {
+            method,
+            target: target.to_owned(),
+            condition: None,
+            body: Body::empty(),
+        }
+    }
+
+    pub fn with_json(self, body: &Value) -> Self {
+        Self {
+            body: body.to_string().into(),
+            ..self
+        }
+    }
+
+    /// Makes the request fail if its object no longer has this entity tag. Without a tag, it fails if the object exists.
+    pub fn expecting(self, etag: Option<&str>) -> Self {
+        let condition = match etag {
+            Some(etag) => (header::IF_MATCH, etag.to_owned()),
+            None => (header::IF_NONE_MATCH, "*".into()),
+        };
+        Self {
+            condition: Some(condition),
+            ..self
+        }
+    }
+}
+
 pub(crate) struct ApiClient {
     pub api: Arc<Api>,
-    pub token: String,
-    pub peer: IpAddr,
+    pub actor: Actor,
 }
 
 impl ApiClient {
-    /// `target` is a path below `/api/v1`, with its query.
-    pub async fn get<T: DeserializeOwned>(&self, target: &str) -> Result<T> {
-        self.send(Method::GET, target, Body::empty()).await
-    }
-
-    pub async fn post<T: DeserializeOwned>(&self, target: &str, body: &Value) -> Result<T> {
-        self.send(Method::POST, target, body.to_string().into())
+    /// Returns the body of the response, and its entity tag or nothing.
+    pub async fn send<T: DeserializeOwned>(&self, call: ApiCall) -> Result<(T, String)> {
+        let mut request = Request::builder()
+            .method(call.method)
+            .uri(format!("/api/v1{}", call.target));
+        if let Some((name, value)) = call.condition {
+            request = request.header(name, value);
+        }
+        let request = request.body(call.body).map_err(|_| {
+            Problem::new(
+                StatusCode::BAD_REQUEST,
+                "the input is too long, or has a control character",
+            )
+        })?;
+        let (head, body) = self
+            .api
+            .respond_as(self.actor.clone(), request)
             .await
-    }
-
-    async fn send<T: DeserializeOwned>(
-        &self,
-        method: Method,
-        target: &str,
-        body: Body,
-    ) -> Result<T> {
-        let request = Request::builder()
-            .method(method)
-            .uri(format!("/api/v1{target}"))
-            .header(header::AUTHORIZATION, format!("Bearer {}", self.token))
-            .body(body)
-            .map_err(|_| {
-                Problem::new(
-                    StatusCode::BAD_REQUEST,
-                    "the input is too long, or has a control character",
-                )
-            })?;
-        let (head, body) = self.api.respond(request, self.peer).await.into_parts();
+            .into_parts();
         let body = to_bytes(body, usize::MAX).await.unwrap_or_default();
+        let json = if body.is_empty() { b"null" } else { &body[..] };
+        let etag = head
+            .headers
+            .get(header::ETAG)
+            .and_then(|etag| etag.to_str().ok());
         let parsed = match head.status.is_success() {
-            true => serde_json::from_slice(&body).map(Ok),
-            false => serde_json::from_slice(&body).map(Err),
+            true => serde_json::from_slice(json)
+                .map(|value| Ok((value, etag.unwrap_or_default().to_owned()))),
+            false => serde_json::from_slice(json).map(Err),
         };
         parsed.unwrap_or_else(|_| {
             Err(Problem::new(
@@ -91,5 +157,9 @@ impl ApiClient {
                 "the console cannot read the API's response",
             ))
         })
+    }
+
+    pub async fn get<T: DeserializeOwned>(&self, target: &str) -> Result<T> {
+        Ok(self.send(ApiCall::new(Method::GET, target)).await?.0)
     }
 }

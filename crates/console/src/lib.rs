@@ -6,7 +6,7 @@
 //!             session      view
 //! ```
 //!
-//! The console has no access of its own. A page calls the API within this process, with the token of the visitor's session,
+//! The console has no access of its own. A page calls the API within this process, on behalf of its visitor,
 //! so the API alone decides what a visitor may see and do. Each page exists for all tenants under `/console`, and for one
 //! under `/console/tenants/NAME`.
 //!
@@ -15,11 +15,14 @@
 //! | `routes` | The URLs, the static files, and the conversion of a page's result to a response |
 //! | `pages` | One module for each section |
 //! | `view` | The layout, and the components that pages share. `maud` escapes every value |
-//! | `visit` | One request: its visitor, tenant and fields |
+//! | `form` | The inputs of a form, and how their values change an object's settings |
+//! | `visit`, `fields` | One request: its visitor and tenant, and its query, form or upload |
 //! | `session` | The session cookie, and the protection against cross-site requests |
 //! | `client`, `model` | Calls to the API, and the parts of its responses that pages use |
 
 mod client;
+mod fields;
+mod form;
 mod model;
 mod pages;
 mod routes;
@@ -37,8 +40,6 @@ use hookgate_control::{Api, ApiBody, ControlMetrics};
 use hookgate_process::clock::SharedClock;
 use tower_service::Service as _;
 
-use session::Sessions;
-
 /// Allows only this origin's scripts, styles and requests, and no inline ones.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
     form-action 'self'; frame-ancestors 'none'; base-uri 'none'";
@@ -53,13 +54,9 @@ pub struct Console {
 impl Console {
     /// Creates the console.
     pub fn new(api: Arc<Api>, clock: SharedClock, metrics: ControlMetrics) -> Self {
-        let sessions = Sessions {
-            api: Arc::clone(&api),
-            clock,
-        };
         Self {
+            router: routes::all(&api, clock),
             api,
-            router: routes::all().with_state(Arc::new(sessions)),
             metrics,
         }
     }

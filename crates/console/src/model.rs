@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use hookgate_control::Timestamp;
+use hookgate_control::{Finding, Timestamp};
 use serde::Deserialize;
 
 #[derive(Deserialize)]
@@ -20,13 +20,6 @@ pub(crate) struct Gap {
 }
 
 #[derive(Deserialize)]
-pub(crate) struct Actor {
-    pub name: String,
-    pub role: String,
-    pub tenant: Option<String>,
-}
-
-#[derive(Deserialize)]
 pub(crate) struct Tenant {
     pub name: String,
     pub state: String,
@@ -34,18 +27,83 @@ pub(crate) struct Tenant {
     pub updated_at: Option<Timestamp>,
 }
 
-/// A source or a destination.
+/// A source, a destination or a route.
 #[derive(Deserialize)]
-pub(crate) struct TenantObject {
+pub(crate) struct TenantObject<S = ObjectSettings> {
     pub name: String,
     pub url: Option<String>,
-    pub settings: ObjectSettings,
+    pub managed_by: String,
+    pub settings: S,
+    pub warnings: Vec<Finding>,
 }
 
 #[derive(Deserialize)]
 pub(crate) struct ObjectSettings {
     pub plugin: Option<String>,
     pub url: Option<String>,
+    pub source: Option<String>,
+    #[serde(rename = "type")]
+    pub kind: Option<String>,
+    #[serde(default)]
+    pub to: Vec<String>,
+}
+
+#[derive(Deserialize)]
+pub(crate) struct SourceSettings {
+    #[serde(default)]
+    pub plugin: String,
+    #[serde(default)]
+    pub secrets: BTreeMap<String, Vec<SecretValue>>,
+}
+
+#[derive(Deserialize)]
+pub(crate) struct SecretValue {
+    pub reference: Option<String>,
+    pub expires_at: Option<Timestamp>,
+}
+
+#[derive(Deserialize)]
+pub(crate) struct Provider {
+    pub name: String,
+    pub documentation: String,
+    pub notes: Vec<String>,
+    pub secrets: Vec<ProviderField>,
+    pub options: Vec<ProviderField>,
+    pub key_hosts: Vec<String>,
+    pub needs_public_url: bool,
+    pub has_signed_handshake: bool,
+}
+
+/// A secret or an option of a provider.
+#[derive(Deserialize)]
+pub(crate) struct ProviderField {
+    pub name: String,
+    pub kind: Option<String>,
+    pub required: bool,
+    pub default: Option<String>,
+    pub description: String,
+}
+
+#[derive(Deserialize)]
+pub(crate) struct Plugin {
+    pub name: String,
+    pub versions: Vec<PluginVersion>,
+    pub warnings: Vec<Finding>,
+}
+
+#[derive(Deserialize)]
+pub(crate) struct PluginVersion {
+    pub digest: String,
+    pub version: String,
+    pub base: Option<String>,
+    pub size: u64,
+    pub uploaded_at: Timestamp,
+}
+
+#[derive(Deserialize)]
+pub(crate) struct DestinationStatus {
+    pub backlog_events: u64,
+    pub paused_since: Option<Timestamp>,
 }
 
 #[derive(Deserialize)]

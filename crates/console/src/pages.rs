@@ -1,14 +1,22 @@
 //! One module for each section of the console.
 
+pub(crate) mod destination_form;
 pub(crate) mod destinations;
+pub(crate) mod editor;
 pub(crate) mod event;
 pub(crate) mod events;
 pub(crate) mod overview;
 pub(crate) mod parked;
+pub(crate) mod plugins;
 pub(crate) mod rejections;
 pub(crate) mod replays;
+pub(crate) mod routing;
+mod setup;
 pub(crate) mod sign_in;
+pub(crate) mod source;
+pub(crate) mod source_form;
 pub(crate) mod sources;
+pub(crate) mod tenant;
 pub(crate) mod tenants;
 
 use crate::visit::{Visit, with_query};

@@ -1,7 +1,6 @@
 //! Maps URLs to pages, and converts a page's result to a response.
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
-use std::net::IpAddr;
 use std::sync::Arc;
 
 use axum::extract::{FromRequestParts as _, RawPathParams, Request, State};
@@ -10,48 +9,110 @@ use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse as _, Redirect, Response};
 use axum::routing::{MethodFilter, MethodRouter, get, on, post};
 use axum::{Router, body::Body};
+use hookgate_control::{Api, Role};
+use hookgate_process::clock::SharedClock;
 
 use crate::client::{ApiClient, Problem, Result};
+use crate::fields::Fields;
+use crate::pages::destination_form::DestinationForm;
+use crate::pages::editor::{self, ObjectForm};
+use crate::pages::routing::RouteForm;
+use crate::pages::source_form::{self, SourceForm};
 use crate::pages::{
-    destinations, event, events, overview, parked, rejections, replays, sign_in, sources, tenants,
+    destinations, event, events, overview, parked, plugins, rejections, replays, routing, sign_in,
+    source, sources, tenant, tenants,
 };
-use crate::session::Sessions;
+use crate::session;
 use crate::view::layout::{self, Reply};
-use crate::visit::{Fields, Visit, link, with_query};
+use crate::visit::{Visit, link, with_query};
 
-type Routes = Router<Arc<Sessions>>;
+struct PageState {
+    api: Arc<Api>,
+    clock: SharedClock,
+}
 
-pub(crate) fn all() -> Routes {
-    let shared = Router::new()
+type Routes = Router<Arc<PageState>>;
+
+fn edit<F: ObjectForm>() -> MethodRouter<Arc<PageState>> {
+    show(editor::show::<F>).merge(act(editor::submit::<F>))
+}
+
+/// The pages that exist for all tenants, and for one.
+fn shared_pages() -> Routes {
+    Router::new()
         .route("/", show(overview::show))
         .route("/events", show(events::list))
         .route("/deliveries/{object}", show(event::show))
         .route("/deliveries/{object}/payload", show(event::download))
         .route("/rejections", show(rejections::list))
         .route("/destinations", show(destinations::list))
-        .route("/parked", show(parked::list));
-    let of_tenant = Router::new()
-        .route("/sources", show(sources::list))
         .route(
             "/destinations/{object}",
             show(destinations::show).merge(act(destinations::change)),
         )
+        .route("/parked", show(parked::list))
+}
+
+/// An object may have the name `new`, so the forms that add one are beside their lists.
+fn tenant_pages() -> Routes {
+    shared_pages()
+        .route("/sources", show(sources::list))
+        .route(
+            "/new-source",
+            show(source_form::choose).merge(act(editor::submit::<SourceForm>)),
+        )
+        .route("/sources/{object}", show(source::show))
+        .route("/sources/{object}/edit", edit::<SourceForm>())
+        .route(
+            "/sources/{object}/rotate",
+            show(source_form::show_rotation).merge(act(source_form::rotate)),
+        )
+        .route("/new-destination", edit::<DestinationForm>())
+        .route("/destinations/{object}/edit", edit::<DestinationForm>())
+        .route("/routes", show(routing::list))
+        .route("/new-route", edit::<RouteForm>())
+        .route("/routes/{object}/edit", edit::<RouteForm>())
         .route("/parked/key", show(parked::show).merge(act(parked::change)))
         .route("/replays", show(replays::list).merge(act(replays::create)))
         .route("/replays/new", show(replays::preview))
         .route(
             "/replays/{object}",
             show(replays::show).merge(act(replays::cancel)),
-        );
+        )
+        .route("/settings", show(tenant::show).merge(act(tenant::change)))
+}
+
+pub(crate) fn all(api: &Arc<Api>, clock: SharedClock) -> Router {
     let home = get(async || Redirect::to("/console"));
     Router::new()
-        .nest("/console/tenants/{tenant}", shared.clone().merge(of_tenant))
-        .nest("/console", shared)
+        .nest("/console/tenants/{tenant}", tenant_pages())
+        .nest("/console", shared_pages())
         .route("/", home.clone())
         .route("/console/", home)
         .route("/console/tenants", show(tenants::list))
+        .route(
+            "/console/new-tenant",
+            show(tenant::show_new).merge(act(tenant::create)),
+        )
+        .route(
+            "/console/plugins",
+            show(plugins::list).merge(act(plugins::upload)),
+        )
+        .route(
+            "/console/plugins/{object}",
+            show(plugins::show).merge(act(plugins::change)),
+        )
+        .with_state(Arc::new(PageState {
+            api: Arc::clone(api),
+            clock,
+        }))
         .route("/console/sign-in", get(sign_in::show).post(sign_in::submit))
         .route("/console/sign-out", post(sign_in::sign_out))
+        .route(
+            "/console/tenants/{tenant}/portal",
+            get(sign_in::show_link).post(sign_in::open_link),
+        )
+        .with_state(Arc::clone(api))
         .route(
             "/console/assets/console.css",
             asset("text/css", include_str!("../assets/console.css")),
@@ -68,7 +129,7 @@ pub(crate) fn all() -> Routes {
 }
 
 /// Serves a file that browsers revalidate, so that they notice an upgrade.
-fn asset(media_type: &'static str, text: &'static str) -> MethodRouter<Arc<Sessions>> {
+fn asset(media_type: &'static str, text: &'static str) -> MethodRouter {
     let mut hasher = DefaultHasher::new();
     text.hash(&mut hasher);
     let tag = format!("\"{:x}\"", hasher.finish());
@@ -101,20 +162,20 @@ where
     type Future = F;
 }
 
-fn show(handler: impl PageHandler) -> MethodRouter<Arc<Sessions>> {
+fn show(handler: impl PageHandler) -> MethodRouter<Arc<PageState>> {
     route(MethodFilter::GET, handler)
 }
 
-fn act(handler: impl PageHandler) -> MethodRouter<Arc<Sessions>> {
+fn act(handler: impl PageHandler) -> MethodRouter<Arc<PageState>> {
     route(MethodFilter::POST, handler)
 }
 
-fn route(method: MethodFilter, handler: impl PageHandler) -> MethodRouter<Arc<Sessions>> {
+fn route(method: MethodFilter, handler: impl PageHandler) -> MethodRouter<Arc<PageState>> {
     on(
         method,
-        move |State(sessions): State<Arc<Sessions>>, request: Request| async move {
+        move |State(state): State<Arc<PageState>>, request: Request| async move {
             let (mut parts, body) = request.into_parts();
-            let visit = match start_visit(&sessions, &mut parts, body).await {
+            let visit = match start_visit(&state, &mut parts, body).await {
                 Ok(visit) => Arc::new(visit),
                 Err(problem) if problem.status() == StatusCode::UNAUTHORIZED => {
                     return to_sign_in(&parts);
@@ -124,7 +185,7 @@ fn route(method: MethodFilter, handler: impl PageHandler) -> MethodRouter<Arc<Se
             // A nested router sees only the rest of the path.
             let rest = parts.uri.path().trim_start_matches("/console");
             let section = rest.split('/').nth(1).unwrap_or_default();
-            if let (None, Some(own), "") = (&visit.tenant, &visit.actor.tenant, section) {
+            if let (None, Some(own), "") = (&visit.tenant, &visit.actor().tenant, section) {
                 return Redirect::to(&link(Some(own), "")).into_response();
             }
             let reply = handler(Arc::clone(&visit)).await;
@@ -133,13 +194,12 @@ fn route(method: MethodFilter, handler: impl PageHandler) -> MethodRouter<Arc<Se
     )
 }
 
-async fn start_visit(sessions: &Sessions, request: &mut Parts, body: Body) -> Result<Visit> {
-    let fields = Fields::read(request, body).await?;
-    let session = sessions
-        .token(&request.headers)
-        .zip(request.extensions.get::<IpAddr>().copied());
-    let (token, peer) =
-        session.ok_or_else(|| Problem::new(StatusCode::UNAUTHORIZED, "there is no session"))?;
+async fn start_visit(state: &PageState, request: &mut Parts, body: Body) -> Result<Visit> {
+    let (actor, has_session) = session::identify(&state.api, request).await?;
+    let fields = match actor.role {
+        Role::Admin => Fields::read_with_file(request, body).await?,
+        Role::Viewer | Role::Tenant => Fields::read(request, body).await?,
+    };
     let names = RawPathParams::from_request_parts(request, &())
         .await
         .map_err(|_| Problem::not_found("page"))?;
@@ -148,18 +208,16 @@ async fn start_visit(sessions: &Sessions, request: &mut Parts, body: Body) -> Re
             .iter()
             .find_map(|(key, name)| (key == wanted).then(|| name.to_owned()))
     };
-    let client = ApiClient {
-        api: Arc::clone(&sessions.api),
-        token,
-        peer,
-    };
     Ok(Visit {
-        actor: client.get("/whoami").await?,
-        client,
+        client: ApiClient {
+            api: Arc::clone(&state.api),
+            actor,
+        },
+        has_session,
         tenant: name("tenant"),
         object: name("object").unwrap_or_default(),
         fields,
-        now: sessions.clock.wall_ms(),
+        now: state.clock.wall_ms(),
     })
 }
 
@@ -167,7 +225,7 @@ async fn start_visit(sessions: &Sessions, request: &mut Parts, body: Body) -> Re
 #[derive(Clone)]
 pub(crate) struct FullTarget(pub String);
 
-/// Removes the cookie too, because each use of a revoked token counts as a failed login.
+/// Also removes the cookie of a session that has ended.
 fn to_sign_in(request: &Parts) -> Response {
     let target = request
         .extensions
@@ -177,7 +235,7 @@ fn to_sign_in(request: &Parts) -> Response {
     let mut response = Redirect::to(&with_query("/console/sign-in", &next)).into_response();
     if request.headers.contains_key(header::COOKIE) {
         response.headers_mut().extend(
-            Sessions::end()
+            session::expired_cookie()
                 .parse()
                 .ok()
                 .map(|value| (header::SET_COOKIE, value)),

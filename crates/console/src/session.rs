@@ -1,69 +1,65 @@
-//! Keeps a visitor's token in an encrypted cookie, and rejects forms that other sites submit.
-//!
-//! The API checks the token for every page, so a session ends when its token is revoked or expires, at any gateway.
+//! Identifies a visitor by the session cookie or a single sign-on proxy, and rejects forms that other sites submit.
 
-use std::sync::Arc;
+use std::net::IpAddr;
 
 use axum::http::request::Parts;
 use axum::http::uri::Authority;
 use axum::http::{HeaderMap, StatusCode, header};
-use hookgate_control::Api;
-use hookgate_process::clock::SharedClock;
+use hookgate_control::{Actor, Api, Session};
 
 use crate::client::{Problem, Result};
 
 const COOKIE: &str = "hookgate_session";
 const ATTRIBUTES: &str = "Path=/console; HttpOnly; SameSite=Lax";
-const LIFETIME_SECONDS: u64 = 12 * 60 * 60;
-
-pub(crate) struct Sessions {
-    pub api: Arc<Api>,
-    pub clock: SharedClock,
-}
 
 fn text<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     headers.get(name)?.to_str().ok()
 }
 
-impl Sessions {
-    /// Returns the `Set-Cookie` header that starts a session. `headers` are those of the sign-in form.
-    pub fn start(&self, token: &str, headers: &HeaderMap) -> Result<String> {
-        let end = self.clock.wall_ms() + LIFETIME_SECONDS * 1000;
-        let value = self.api.encrypt(COOKIE, &format!("{end} {token}"));
-        let value = value.map_err(|_| {
-            Problem::new(
-                StatusCode::INTERNAL_SERVER_ERROR,
-                "the session cannot be created",
-            )
-        })?;
-        // Unlike the connection, the origin also shows TLS that ends at a load balancer.
-        let is_secure = text(headers, "origin").is_some_and(|origin| origin.starts_with("https:"));
-        let secure = if is_secure { "; Secure" } else { "" };
-        Ok(format!(
-            "{COOKIE}={value}; {ATTRIBUTES}; Max-Age={LIFETIME_SECONDS}{secure}"
-        ))
-    }
+/// Returns the `Set-Cookie` header that starts a session. `headers` are those of the sign-in form.
+pub(crate) fn cookie(Session { value, seconds }: &Session, headers: &HeaderMap) -> String {
+    // Unlike the connection, the origin also shows TLS that ends at a load balancer.
+    let is_secure = text(headers, "origin").is_some_and(|origin| origin.starts_with("https:"));
+    let secure = if is_secure { "; Secure" } else { "" };
+    format!("{COOKIE}={value}; {ATTRIBUTES}; Max-Age={seconds}{secure}")
+}
 
-    /// Returns the `Set-Cookie` header that ends a session.
-    pub fn end() -> String {
-        format!("{COOKIE}=; {ATTRIBUTES}; Max-Age=0")
-    }
+/// Returns the `Set-Cookie` header that removes the cookie.
+pub(crate) fn expired_cookie() -> String {
+    format!("{COOKIE}=; {ATTRIBUTES}; Max-Age=0")
+}
 
-    /// Returns the token of a request's session, unless that has expired.
-    pub fn token(&self, headers: &HeaderMap) -> Option<String> {
-        let lines = headers
-            .get_all(header::COOKIE)
-            .iter()
-            .map(|line| String::from_utf8_lossy(line.as_bytes()));
-        let plain = lines.into_iter().find_map(|line| {
-            let value = line
-                .split(';')
-                .find_map(|pair| pair.trim().strip_prefix(COOKIE)?.strip_prefix('='))?;
-            self.api.decrypt(COOKIE, value)
-        })?;
-        let (end, token) = plain.split_once(' ')?;
-        (self.clock.wall_ms() < end.parse().ok()?).then(|| token.to_owned())
+/// Returns the value of the session cookie. Other cookies need not be valid text.
+pub(crate) fn session_of(headers: &HeaderMap) -> Option<&str> {
+    let lines = headers.get_all(header::COOKIE).iter();
+    let mut pairs = lines.flat_map(|line| line.as_bytes().split(|byte| *byte == b';'));
+    pairs.find_map(|pair| {
+        str::from_utf8(pair)
+            .ok()?
+            .trim()
+            .strip_prefix(COOKIE)?
+            .strip_prefix('=')
+    })
+}
+
+/// Returns the visitor, and whether a session identifies them. A valid session takes precedence over a proxy's header.
+pub(crate) async fn identify(api: &Api, request: &Parts) -> Result<(Actor, bool)> {
+    let mut reason = Problem::new(StatusCode::UNAUTHORIZED, "there is no session");
+    if let Some(session) = session_of(&request.headers) {
+        match api.sign_in().session_actor(session).await {
+            Ok(actor) => return Ok((actor, true)),
+            Err(problem) => reason = problem.into(),
+        }
     }
+    // During an outage, a portal's user must not silently become the operator whom a proxy names.
+    if reason.status().is_server_error() {
+        return Err(reason);
+    }
+    let peer = request.extensions.get::<IpAddr>();
+    let actor = peer
+        .map(|peer| api.sign_in().proxy_actor(&request.headers, *peer))
+        .transpose()?;
+    Ok((actor.flatten().ok_or(reason)?, false))
 }
 
 /// Fails unless the browser confirms that a page of this origin has submitted the form. `SameSite` alone would also admit

@@ -2,6 +2,7 @@
 
 pub(crate) mod chart;
 pub(crate) mod components;
+pub(crate) mod form;
 pub(crate) mod format;
 pub(crate) mod layout;
 pub(crate) mod payload;

@@ -1,60 +1,19 @@
 //! One request of a visitor who has signed in, and the URLs that its page refers to.
 
-use std::collections::HashMap;
-
-use axum::body::{Body, to_bytes};
-use axum::http::StatusCode;
-use axum::http::request::Parts;
+use axum::http::{Method, StatusCode};
+use hookgate_control::{Actor, Role};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use crate::client::{ApiClient, Problem, Result};
-use crate::model::Actor;
-use crate::session::check_origin;
-
-/// The maximum size of a form in bytes.
-const MAX_FORM: usize = 64 << 10;
-
-/// The fields of a form or a query. Values are trimmed, and empty ones are omitted.
-pub(crate) struct Fields(HashMap<String, String>);
-
-impl Fields {
-    /// Reads the query, or the body of a form from this origin.
-    pub async fn read(request: &Parts, body: Body) -> Result<Self> {
-        let text = if request.method.is_safe() {
-            request.uri.query().unwrap_or_default().to_owned().into()
-        } else {
-            check_origin(request)?;
-            let too_large = |_| {
-                Problem::new(
-                    StatusCode::PAYLOAD_TOO_LARGE,
-                    "a form must have at most 64 KiB",
-                )
-            };
-            to_bytes(body, MAX_FORM).await.map_err(too_large)?
-        };
-        let pairs = form_urlencoded::parse(&text)
-            .map(|(name, value)| (name.into_owned(), value.trim().to_owned()));
-        Ok(Self(pairs.filter(|(_, value)| !value.is_empty()).collect()))
-    }
-
-    pub fn get(&self, name: &str) -> Option<&str> {
-        self.0.get(name).map(String::as_str)
-    }
-
-    /// Returns those of the named fields that are set.
-    pub fn select(&self, names: &[&'static str]) -> Vec<(&'static str, &str)> {
-        names
-            .iter()
-            .filter_map(|name| Some((*name, self.get(name)?)))
-            .collect()
-    }
-}
+use crate::client::{ApiCall, ApiClient, Problem, Result};
+use crate::fields::Fields;
+use crate::model::Tenant;
 
 pub(crate) struct Visit {
     pub client: ApiClient,
-    pub actor: Actor,
+    /// Whether a session identifies the visitor, and not a single sign-on proxy.
+    pub has_session: bool,
     /// The tenant in the URL. Without one, the page is about all tenants.
     pub tenant: Option<String>,
     /// The other variable in the URL's path.
@@ -91,17 +50,25 @@ pub(crate) fn link(tenant: Option<&str>, target: &str) -> String {
 }
 
 impl Visit {
-    /// Calls the API for this visit's tenant, or for all tenants.
+    pub fn actor(&self) -> &Actor {
+        &self.client.actor
+    }
+
+    /// Calls the API for this visit's tenant, or for all tenants. Also returns the entity tag.
+    pub async fn send<T: DeserializeOwned>(&self, call: ApiCall) -> Result<(T, String)> {
+        let target = scoped(self.tenant.as_deref(), &call.target);
+        self.client.send(ApiCall { target, ..call }).await
+    }
+
     pub async fn get<T: DeserializeOwned>(&self, target: &str) -> Result<T> {
-        self.client
-            .get(&scoped(self.tenant.as_deref(), target))
-            .await
+        Ok(self.send(ApiCall::new(Method::GET, target)).await?.0)
     }
 
     pub async fn post<T: DeserializeOwned>(&self, target: &str, body: &Value) -> Result<T> {
-        self.client
-            .post(&scoped(self.tenant.as_deref(), target), body)
-            .await
+        Ok(self
+            .send(ApiCall::new(Method::POST, target).with_json(body))
+            .await?
+            .0)
     }
 
     /// Returns the URL of another page for the same tenant.
@@ -111,11 +78,33 @@ impl Visit {
 
     /// Returns whether to offer actions. The API decides whether they are allowed.
     pub fn can_act(&self) -> bool {
-        self.actor.role != "viewer"
+        self.actor().role != Role::Viewer
+    }
+
+    /// Returns whether to offer changes to the tenant's sources, destinations and routes.
+    pub async fn can_edit(&self) -> bool {
+        self.tenant.is_some()
+            && self.can_act()
+            && self
+                .get::<Tenant>("")
+                .await
+                .is_ok_and(|tenant| tenant.managed_by == "api")
+    }
+
+    pub fn is_admin(&self) -> bool {
+        self.actor().role == Role::Admin
     }
 
     pub fn is_operator(&self) -> bool {
-        self.actor.tenant.is_none()
+        self.actor().tenant.is_none()
+    }
+
+    /// Fails instead of showing a form that the API would reject.
+    pub fn require(&self, is_allowed: bool) -> Result<()> {
+        let message = || format!("the role {} may not do this", self.actor().role.name());
+        is_allowed
+            .then_some(())
+            .ok_or_else(|| Problem::new(StatusCode::FORBIDDEN, &message()))
     }
 
     /// Returns a source's name, with its tenant on a page about all tenants.

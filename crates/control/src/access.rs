@@ -13,13 +13,17 @@ use crate::problem::{ApiError, ApiResult};
 /// destinations, routes and events of one tenant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum Role {
+pub enum Role {
+    /// May do anything.
     Admin,
+    /// May read anything.
     Viewer,
+    /// Manages one tenant.
     Tenant,
 }
 
 impl Role {
+    /// Returns the name that the API uses.
     pub fn name(self) -> &'static str {
         match self {
             Self::Admin => "admin",
@@ -28,7 +32,7 @@ impl Role {
         }
     }
 
-    pub fn named(name: &str) -> Option<Self> {
+    pub(crate) fn named(name: &str) -> Option<Self> {
         [Self::Admin, Self::Viewer, Self::Tenant]
             .into_iter()
             .find(|role| role.name() == name)
@@ -37,11 +41,13 @@ impl Role {
 
 /// The token with which a request was made.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, ToSchema)]
-pub(crate) struct Actor {
+#[non_exhaustive]
+pub struct Actor {
     /// The token's id, or `configuration` for `api.admin_token`.
     pub id: String,
     /// The token's name.
     pub name: String,
+    /// The token's permissions.
     pub role: Role,
     /// The tenant of a token with the role `tenant`.
     pub tenant: Option<String>,
@@ -75,11 +81,15 @@ fn rule(method: &Method, route: &str) -> Option<Rule> {
                 | "rejections" | "parked" | "activity" | "health" | "backlogs" | "queue",
             ]
             | ["plugins", "{plugin}"]
+            | ["destinations", "{destination}", "status"]
             | ["deliveries", "{delivery}"],
         ) => Rule::Viewer,
         (
             "POST",
-            ["tokens"] | ["encryption-keys", "reencrypt"] | ["plugins", "{plugin}", "rollback"],
+            ["tokens"]
+            | ["encryption-keys", "reencrypt"]
+            | ["plugins", "{plugin}", "rollback"]
+            | ["destinations", "{destination}", "pause" | "resume" | "test"],
         )
         | ("PUT" | "DELETE", ["plugins", "{plugin}"])
         | ("DELETE", ["tokens", "{id}"]) => Rule::AdminOnly,
@@ -103,10 +113,11 @@ fn tenant_rule(method: &str, segments: &[&str]) -> Option<Rule> {
             | ["replays", "{replay}"],
         ) => Rule::ViewerOrOwner,
         ("PUT" | "DELETE", ["sources" | "destinations" | "routes", "{name}"])
+        | ("DELETE", ["sessions"])
         | ("PUT", ["sources", "{name}", "secrets", "{secret}"])
         | (
             "POST",
-            ["replays" | "parked"]
+            ["replays" | "parked" | "portal-links"]
             | ["replays", "{replay}", "cancel"]
             | ["destinations", "{name}", "pause" | "resume" | "test"],
         ) => Rule::Owner,

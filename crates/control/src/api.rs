@@ -1,17 +1,21 @@
 //! The HTTP interface under `/api/v1`. Handlers only convert requests and responses, and `guard` runs before all of them.
 
-mod delivery;
+mod backlogs;
+mod destinations;
 mod events;
 mod extract;
 mod guard;
 mod objects;
+mod parked;
 mod permits;
 mod platform;
 mod plugins;
+mod portal;
 mod replays;
 mod reply;
 mod schema;
 mod scoped;
+mod sign_in;
 mod state;
 mod status;
 mod tenants;
@@ -29,12 +33,14 @@ use hookgate_process::clock::SharedClock;
 use tower_service::Service as _;
 use utoipa_axum::router::OpenApiRouter;
 
+use crate::access::Actor;
 use crate::error::ControlError;
 use crate::follower::Follower;
 use crate::host::Host;
 use crate::metrics::ControlMetrics;
 use crate::problem::ApiError;
-use guard::Peer;
+use guard::Caller;
+pub use sign_in::SignIn;
 use state::ApiState;
 
 /// The body of a response.
@@ -56,7 +62,9 @@ fn routes() -> OpenApiRouter<Arc<ApiState>> {
         .merge(objects::routes())
         .merge(events::routes())
         .merge(replays::routes())
-        .merge(delivery::routes())
+        .merge(destinations::routes())
+        .merge(parked::routes())
+        .merge(portal::routes())
         .merge(status::routes())
         .merge(plugins::routes())
         .merge(platform::routes());
@@ -104,11 +112,21 @@ impl Api {
     }
 
     /// Responds to a request from the address `peer`.
-    pub async fn respond<B>(&self, mut request: Request<B>, peer: IpAddr) -> Response<ApiBody>
+    pub async fn respond<B>(&self, request: Request<B>, peer: IpAddr) -> Response<ApiBody>
     where
         B: HttpBody<Data = Bytes, Error: Into<BoxError>> + Send + 'static,
     {
-        request.extensions_mut().insert(Peer(peer));
+        self.call(request.map(Body::new), Caller::Client(peer))
+            .await
+    }
+
+    /// Responds to a request that the console makes for a visitor, whom [`Self::sign_in`] has identified.
+    pub async fn respond_as(&self, actor: Actor, request: Request) -> Response<ApiBody> {
+        self.call(request, Caller::Console(actor)).await
+    }
+
+    async fn call(&self, mut request: Request, caller: Caller) -> Response<ApiBody> {
+        request.extensions_mut().insert(caller);
         let Ok(mut response) = self.router.clone().call(request).await;
         let headers = response.headers_mut();
         headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
@@ -120,16 +138,9 @@ impl Api {
         response
     }
 
-    /// Encrypts a value that a browser keeps, under `api.encryption_keys`. The result is safe in a cookie.
-    pub fn encrypt(&self, purpose: &str, plain: &str) -> Result<String, ControlError> {
-        let keys = &self.state.control.host.settings().keys;
-        keys.encrypt_text(&format!("//{purpose}"), plain)
-    }
-
-    /// Reverses [`Self::encrypt`]. Returns `None` if the text was changed, or its key has been removed.
-    pub fn decrypt(&self, purpose: &str, text: &str) -> Option<String> {
-        let keys = &self.state.control.host.settings().keys;
-        keys.decrypt_text(&format!("//{purpose}"), text)
+    /// Returns the operations that identify the console's visitors.
+    pub fn sign_in(&self) -> SignIn<'_> {
+        SignIn(&self.state)
     }
 
     /// Records that the data of a deleted tenant has been removed. This method blocks.

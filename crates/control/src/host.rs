@@ -7,8 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::http::HeaderName;
 use hookgate_config::problem::Problem;
 use hookgate_sql::Location;
+use ipnet::IpNet;
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -32,8 +34,23 @@ pub struct ControlSettings {
     pub global_destinations: BTreeSet<String>,
     /// Whether tenants may have destinations and routes.
     pub allows_destinations: bool,
+    /// The settings of `[api.sso]`.
+    pub single_sign_on: Option<SingleSignOn>,
     /// How long audit records are kept.
     pub audit_retention: Duration,
+}
+
+/// The settings of `[api.sso]`. An entry of a list of users is a name, `*@DOMAIN` or `*`. The case of ASCII letters is ignored.
+#[derive(Debug, Clone)]
+pub struct SingleSignOn {
+    /// The header with the user's name.
+    pub header: HeaderName,
+    /// The addresses from which the header is accepted.
+    pub proxies: Vec<IpNet>,
+    /// The users with the role `admin`.
+    pub admins: Vec<String>,
+    /// The users with the role `viewer`, unless they are admins.
+    pub viewers: Vec<String>,
 }
 
 /// The result of [`Host::validate`].
@@ -61,6 +78,9 @@ pub trait Host: PluginHost + DeliveryHost + Send + Sync + 'static {
 
     /// Returns the URL at which providers reach the gateway, without a trailing slash.
     fn ingress_url(&self) -> String;
+
+    /// Returns the URL at which browsers reach the API's listener, without a trailing slash.
+    fn console_url(&self) -> String;
 
     /// Returns a number that changes with the settings of the history, and its location unless it is off.
     fn history(&self) -> (u64, Option<Location>);

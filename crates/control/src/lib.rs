@@ -13,7 +13,7 @@
 //! | Module | Responsibility |
 //! |---|---|
 //! | `api` | The HTTP routes, authentication and the OpenAPI document |
-//! | `access` | Roles, and the rule for each route |
+//! | `access`, `sso` | Roles, the rule for each route, and the users of a single sign-on proxy |
 //! | `operations` | Reads and changes, with their preconditions and audit records, and a tenant's view of the history |
 //! | `follower` | Keeps this process up to date with the store |
 //! | `store` | The tables, in SQLite or PostgreSQL |
@@ -31,12 +31,14 @@ mod metrics;
 mod model;
 mod operations;
 mod problem;
+mod sso;
 mod store;
 #[cfg(test)]
 mod tests;
 mod time;
 
-pub use api::{Api, ApiBody, openapi};
+pub use access::{Actor, Role};
+pub use api::{Api, ApiBody, SignIn, openapi};
 pub use error::ControlError;
 pub use follower::{Deletion, Follower};
 pub use hookgate_sql::Location;
@@ -46,12 +48,15 @@ pub use host::delivery::{
 };
 pub use host::plugins::{PluginHost, StagedPlugin};
 pub use host::{
-    ControlSettings, Host, Provider, ProviderOption, ProviderSecret, TenantChange, Validation,
+    ControlSettings, Host, Provider, ProviderOption, ProviderSecret, SingleSignOn, TenantChange,
+    Validation,
 };
 pub use keys::{EncryptionKey, Keyring, TokenDigest};
 pub use metrics::ControlMetrics;
 pub use model::document::{TenantConfig, TenantDocument};
 pub use model::state::TenantState;
+pub use operations::sessions::Session;
+pub use problem::{Finding, ProblemDetails};
 pub use store::plugins::PluginVersion;
 pub use store::{ControlStore, back_up};
 pub use time::Timestamp;

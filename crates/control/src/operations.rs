@@ -13,6 +13,7 @@ pub(crate) mod replays;
 mod restrictions;
 pub(crate) mod scope;
 pub(crate) mod secrets;
+pub(crate) mod sessions;
 pub(crate) mod tenants;
 pub(crate) mod tokens;
 
@@ -93,14 +94,17 @@ impl Control {
         result
     }
 
-    /// Writes the audit record of an operation that changes nothing else in the control store. `object` is below the tenant.
-    pub fn record(&self, actor: &Actor, action: &str, tenant: &str, object: &str) -> ApiResult<()> {
-        let record = self.audit(
-            actor,
-            action,
-            Some(tenant),
-            format!("tenants/{tenant}/{object}"),
-        );
+    /// Writes the audit record of an operation that changes nothing else in the control store. `object` is below the tenant,
+    /// if there is one.
+    pub fn record(
+        &self,
+        actor: &Actor,
+        action: &str,
+        tenant: Option<&str>,
+        object: String,
+    ) -> ApiResult<()> {
+        let path = tenant.map(|tenant| format!("tenants/{tenant}/{object}"));
+        let record = self.audit(actor, action, tenant, path.unwrap_or(object));
         Ok(self.with_store(|store| store.put_audit(&record))?)
     }
 

@@ -3,15 +3,15 @@
 use axum::http::StatusCode;
 use hookgate_config::problem::{KeyPath, Problem};
 use hookgate_history::HistoryError;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::error::ControlError;
 use crate::host::delivery::DeliveryError;
 
 /// An error or a warning about one field, in the words of `hookgate check`.
-#[derive(Debug, Clone, Serialize, ToSchema)]
-pub(crate) struct Finding {
+#[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
+pub struct Finding {
     /// The path of the field, such as `secrets.secret`. Empty if the finding concerns the whole object.
     pub field: String,
     /// The description of the problem.
@@ -32,7 +32,7 @@ impl From<Problem> for Finding {
 
 /// The body of an error response (RFC 9457).
 #[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct ProblemDetails {
+pub struct ProblemDetails {
     /// The name of the status.
     pub title: &'static str,
     /// The HTTP status.
@@ -160,6 +160,12 @@ impl ApiError {
             hint,
             errors,
         }
+    }
+}
+
+impl From<ApiError> for ProblemDetails {
+    fn from(error: ApiError) -> Self {
+        error.into_details()
     }
 }
 

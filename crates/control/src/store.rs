@@ -3,6 +3,7 @@
 pub(crate) mod audit;
 mod database;
 pub(crate) mod plugins;
+pub(crate) mod sessions;
 pub(crate) mod tenants;
 pub(crate) mod tokens;
 
@@ -15,13 +16,14 @@ use crate::error::{ControlError, Result};
 use database::Database;
 
 /// The statements that create each version of the schema from the one before.
-const MIGRATIONS: [&str; 2] = [
+const MIGRATIONS: [&str; 3] = [
     include_str!("store/schema.sql"),
     include_str!("store/plugins.sql"),
+    include_str!("store/sessions.sql"),
 ];
 
 /// The schema version of this release.
-const VERSION: i64 = 2;
+const VERSION: i64 = 3;
 
 /// The name of an embedded store's file.
 const FILE: &str = "control.sqlite";

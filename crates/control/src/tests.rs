@@ -8,11 +8,12 @@ mod objects;
 mod plugins;
 mod replays;
 mod secrets;
+mod sessions;
 mod tokens;
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
-use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::SeqCst};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -116,6 +117,7 @@ impl Site {
             file_tenants: [("in-file".into(), tenant)].into(),
             global_destinations: ["archive".into(), "acme/global".into()].into(),
             allows_destinations: true,
+            single_sign_on: None,
             audit_retention: 24 * HOUR,
         })
     }
@@ -131,6 +133,7 @@ impl Site {
             tenants: Mutex::default(),
             plugins: Mutex::default(),
             compiler: Mutex::default(),
+            backlog_reads: AtomicU32::new(0),
         });
         let (metrics, snapshot) = (
             ControlMetrics::default(),
@@ -319,15 +322,15 @@ use contract;
 contract! {
     fn a_later_schema_is_used_only_if_it_allows_this_release(site) {
         assert!(ControlStore::open_existing(&site.location).unwrap().is_none());
-        site.store().execute("INSERT INTO {schema_versions} VALUES (3, 2)");
-        site.store().execute("INSERT INTO {schema_versions} VALUES (4, 4)");
-        assert!(matches!(ControlStore::open(&site.location), Err(ControlError::Version(4))));
+        site.store().execute("INSERT INTO {schema_versions} VALUES (4, 3)");
+        site.store().execute("INSERT INTO {schema_versions} VALUES (5, 5)");
+        assert!(matches!(ControlStore::open(&site.location), Err(ControlError::Version(5))));
     }
 
     fn a_store_of_version_1_is_upgraded_and_stays_usable_for_its_release(site) {
         let token = site.start().tenant("acme");
         let store = site.store();
-        for sql in ["DROP TABLE {plugins}", "DROP TABLE {plugin_parts}", "ALTER TABLE {head} DROP COLUMN plugins", "DELETE FROM {schema_versions} WHERE version = 2"] {
+        for sql in ["DROP TABLE {sessions}", "DROP TABLE {plugins}", "DROP TABLE {plugin_parts}", "ALTER TABLE {head} DROP COLUMN plugins", "DELETE FROM {schema_versions} WHERE version > 1"] {
             store.execute(sql);
         }
         let inspected = ControlStore::open_existing(&site.location).unwrap().unwrap();
@@ -337,7 +340,15 @@ contract! {
         let process = site.start();
         process.expect(&token, "PUT tenants/acme/sources/gh", &source("a"), 201);
         assert_eq!(process.send(ADMIN, "PUT plugins/x", &[], "1").status, 201);
-        assert_eq!(store.execute("SELECT version FROM {schema_versions} WHERE works_from = 1").len(), 2);
+        assert_eq!(store.execute("SELECT version FROM {schema_versions} WHERE works_from = 1").len(), 3);
+    }
+
+    fn a_store_of_version_2_is_upgraded(site) {
+        let token = site.start().tenant("acme");
+        for sql in ["DROP TABLE {sessions}", "DELETE FROM {schema_versions} WHERE version = 3"] {
+            ControlStore::open_existing(&site.location).unwrap().unwrap().execute(sql);
+        }
+        site.start().expect(&token, "POST tenants/acme/portal-links", &json!({}), 201);
     }
 }
 

@@ -44,6 +44,7 @@ impl<'de> Deserialize<'de> for Timestamp {
 pub(crate) fn after(now: u64, text: &str, max_days: u64) -> Result<Timestamp, String> {
     match parse_duration(text.trim()) {
         Some(duration) if duration <= Duration::from_hours(24 * max_days) => Ok(Timestamp(now + millis(duration))),
+        Some(_) if max_days == 1 => Err("the value must be at most 24 hours".into()),
         Some(_) => Err(format!("the value must be at most {max_days} days")),
         None => Err("the value is not a duration\nhint: write a number with a unit, such as \"12h\" or \"7days\"".into()),
     }

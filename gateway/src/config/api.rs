@@ -8,8 +8,9 @@ use std::time::Duration;
 
 use hookgate_config::document::Shape;
 use hookgate_control::{
-    ControlSettings, EncryptionKey, Keyring, Location, TenantDocument, TokenDigest,
+    ControlSettings, EncryptionKey, Keyring, Location, SingleSignOn, TenantDocument, TokenDigest,
 };
+use hookgate_net::address::is_local_host;
 use hookgate_net::tls::server::TlsFiles;
 use hookgate_process::admin::AdminToken;
 use serde::Deserialize;
@@ -17,6 +18,7 @@ use serde::Deserialize;
 use super::limits::Limits;
 use super::problem::{KeyPath, Problem, Problems};
 use super::secret::{Environment, SecretRef, SecretRefs};
+use super::sso::Sso;
 use super::units::Time;
 
 /// The [management API](../guides/management-api.md), through which tenants are added while the gateway runs. It is off
@@ -43,6 +45,11 @@ pub(crate) struct Api {
     /// The URL at which providers reach the gateway, without `/in`. The URL of each source starts with it. Default: the
     /// address of `server.listen`.
     pub ingress_url: Option<String>,
+    /// The URL at which browsers reach this listener, without a path. Links to the
+    /// [portal](../guides/console-access.md#the-portal) start with it. Default: the address of `listen`.
+    pub console_url: Option<String>,
+    /// Single sign-on for the console.
+    pub sso: Option<Sso>,
     /// Whether the API's tenants may have destinations and routes, for which `hookgate serve` runs its worker. Set it to
     /// `false` if `hookgate-worker` or your own consumers read the queue. Default `true`.
     pub destinations: bool,
@@ -61,6 +68,8 @@ impl Default for Api {
             path: "control".into(),
             database: None,
             ingress_url: None,
+            console_url: None,
+            sso: None,
             destinations: true,
             audit_retention: Time(Duration::from_hours(365 * 24)),
         }
@@ -80,6 +89,9 @@ pub struct ApiSettings {
     pub is_shared: bool,
     /// The URL at which providers reach the gateway, without a trailing slash.
     pub ingress_url: Option<String>,
+    /// The URL at which browsers reach the listener, without a trailing slash.
+    pub console_url: Option<String>,
+    pub(super) single_sign_on: Option<SingleSignOn>,
     pub(super) admin_token: Option<SecretRef>,
     pub(super) encryption_keys: Vec<SecretRef>,
     pub(super) database_secrets: Vec<SecretRef>,
@@ -142,6 +154,32 @@ impl Api {
                 "the value is not an http:// or https:// URL without a query",
             );
             problems.add_new(problem.hint("write it as \"https://hooks.example.com\""));
+        }
+        Some(url.to_owned())
+    }
+
+    /// Checks `console_url`, and returns it without a trailing slash.
+    pub(super) fn console_url(&self, problems: &mut Problems) -> Option<String> {
+        let url = self.console_url.as_deref()?.trim().trim_end_matches('/');
+        let parsed = url.parse::<http::Uri>().unwrap_or_default();
+        let host = parsed.host().unwrap_or_default().to_ascii_lowercase();
+        if !matches!(parsed.scheme_str(), Some("http" | "https"))
+            || parsed.path() != "/"
+            || url.contains(['?', '#', '@'])
+        {
+            let problem = Problem::error(
+                at("console_url"),
+                "the value is not an http:// or https:// URL without a path",
+            );
+            problems.add_new(problem.hint(
+                "write it as \"https://webhooks.example.com\", to which Hookgate adds /console",
+            ));
+        } else if parsed.scheme_str() == Some("http") && !is_local_host(&host) {
+            let problem = Problem::warning(
+                at("console_url"),
+                "the portal's links, sessions and secrets are sent without encryption",
+            );
+            problems.add_new(problem.hint("use an https:// URL"));
         }
         Some(url.to_owned())
     }
@@ -212,6 +250,7 @@ impl ApiSettings {
                 .collect(),
             global_destinations: self.global_destinations.clone(),
             allows_destinations: self.allows_destinations,
+            single_sign_on: self.single_sign_on.clone(),
             audit_retention: self.audit_retention,
         })
     }

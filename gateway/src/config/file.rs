@@ -366,7 +366,10 @@ impl Shape for Config {
     fn is_table(keys: &[&str]) -> bool {
         match keys {
             ["routes"] => false,
-            [_] | ["tenants", _, "sources" | "limits"] | ["tenants", _, "sources", _] => true,
+            [_]
+            | ["api", "sso"]
+            | ["tenants", _, "sources" | "limits"]
+            | ["tenants", _, "sources", _] => true,
             _ => tables::is_worker_table(keys),
         }
     }

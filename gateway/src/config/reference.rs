@@ -11,13 +11,14 @@ const SOURCE: &str = concat!(
     include_str!("queue.rs"),
     include_str!("aws.rs"),
     include_str!("limits.rs"),
-    include_str!("api.rs")
+    include_str!("api.rs"),
+    include_str!("sso.rs")
 );
 
 const INTRO: &str = "\
 # Configuration
 
-<!-- Generated from the comments in gateway/src/config/{file,store,queue,aws,limits,api}.rs. After changing them, run:
+<!-- Generated from the comments in gateway/src/config/{file,store,queue,aws,limits,api,sso}.rs. After changing them, run:
      UPDATE=1 make test FILTER=config::reference -->
 
 This page describes the sections of `hookgate.toml` that receive and queue events. The sections that deliver them, such as
@@ -119,6 +120,7 @@ fn every_key_is_in_the_reference_and_documented() {
         "[aws]\nx = 1",
         "[limits]\nx = 1",
         "[api]\nx = 1",
+        "[api.sso]\nx = 1",
         "[queue.sqs.separate.a]\nx = 1",
         "[tenants.a.sources.s]\nx = 1",
     ] {

@@ -1,6 +1,7 @@
 //! The fake environment and plugin catalog that the configuration tests share.
 
 mod backends;
+mod console;
 mod document;
 mod routes;
 mod secrets;

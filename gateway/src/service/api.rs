@@ -120,9 +120,10 @@ impl ApiService {
         self.follower.rebuild();
     }
 
-    /// Sets the URL that sources have unless `api.ingress_url` is set.
-    pub fn listens_at(&self, url: String) {
-        self.host.listener_url.get_or_init(|| url);
+    /// Sets the defaults of `api.ingress_url` and `api.console_url`.
+    pub fn listens_at(&self, ingress: String, api: String) {
+        self.host.listener_url.get_or_init(|| ingress);
+        self.host.api_listener_url.get_or_init(|| api);
     }
 
     /// Reports problems at `/readyz`, and finishes deletions. Never returns.

@@ -96,11 +96,13 @@ impl Service {
         let (Some(api), Some(of_api), Some(ingress)) = (&self.api, &settings.api, ingress) else {
             return Ok(None);
         };
-        api.listens_at(url(ingress, self.tls.is_some()));
         let listener = http::listen(of_api.listen, "api.listen").await;
-        listener
-            .map(Some)
-            .map_err(|error| ServiceError::because(&error))
+        let listener = listener.map_err(|error| ServiceError::because(&error))?;
+        api.listens_at(
+            url(ingress, self.tls.is_some()),
+            url(&listener, of_api.tls.is_some()),
+        );
+        Ok(Some(listener))
     }
 
     /// Serves the management API until `stopped` is closed.

@@ -1,4 +1,4 @@
-//! Shows the health, backlog and circuit of destinations, and pauses, resumes and tests a tenant's.
+//! Shows the health, backlog and circuit of destinations, and pauses, resumes and tests them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,9 +7,11 @@ use maud::{Markup, html};
 use serde::de::IgnoredAny;
 use serde_json::json;
 
-use super::event;
+use super::{event, setup};
 use crate::client::{Problem, Result};
-use crate::model::{Backlog, Health, LatestResults, List, TenantObject, TestResult};
+use crate::model::{
+    Backlog, DestinationStatus, Health, LatestResults, List, TenantObject, TestResult,
+};
 use crate::view::components::{action_button, badge, empty, notice, table};
 use crate::view::format::{ago, number};
 use crate::view::layout::{Page, Reply};
@@ -40,21 +42,12 @@ impl Destination {
         }
     }
 
-    /// A global destination has no page, so its link leads to its latest failure, or else to its events.
     pub fn url(&self) -> String {
         let LatestResults { tenant, name, .. } = &self.latest;
-        match (
-            name.split_once('/').filter(|_| tenant.is_some()),
-            &self.latest.delivery,
-        ) {
-            (Some((tenant, "(held)")), _) => link(Some(tenant), "/events?state=waiting"),
-            (Some((tenant, name)), _) => {
-                link(Some(tenant), &format!("/destinations/{}", segment(name)))
-            }
-            (None, Some(delivery)) if self.latest.failing => {
-                link(None, &format!("/deliveries/{}", segment(delivery)))
-            }
-            (None, _) => link(None, &with_query("/events", &[("destination", name)])),
+        match name.split_once('/').filter(|_| tenant.is_some()) {
+            Some((tenant, "(held)")) => link(Some(tenant), "/events?state=waiting"),
+            Some((tenant, name)) => link(Some(tenant), &format!("/destinations/{}", segment(name))),
+            None => link(None, &format!("/destinations/{}", segment(name))),
         }
     }
 
@@ -121,8 +114,11 @@ fn row(visit: &Visit, destination: &Destination) -> Markup {
 }
 
 /// Also returns the notices about stores that are unavailable. Fails if neither has answered.
-async fn read(visit: &Visit) -> Result<(Vec<Destination>, Markup)> {
-    let (health, backlogs) = (visit.get("/health").await, visit.get("/backlogs").await);
+async fn read(
+    visit: &Visit,
+    backlogs: Result<List<Backlog>>,
+) -> Result<(Vec<Destination>, Markup)> {
+    let health = visit.get("/health").await;
     let problems: Vec<&Problem> = health
         .as_ref()
         .err()
@@ -139,7 +135,7 @@ async fn read(visit: &Visit) -> Result<(Vec<Destination>, Markup)> {
 }
 
 pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
-    let (all, notices) = read(&visit).await?;
+    let (all, notices) = read(&visit, visit.get("/backlogs").await).await?;
     let body = html! {
         div data-refresh="5" {
             (notices)
@@ -147,7 +143,7 @@ pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
                 @if !all.is_empty() {
                     (table(&["Name", "Health", "Circuit", "Backlog", "Last delivery", "Last failure"], html! { @for destination in &all { (row(&visit, destination)) } }))
                 } @else if visit.tenant.is_some() {
-                    (empty("This tenant has no destinations", html! { "A destination is the URL that events are delivered to. Add one with " code { "hookgate destinations create" } " or the API." }))
+                    (empty("This tenant has no destinations", "A destination is the URL that events are delivered to. Add one, and then a route to it."))
                 } @else {
                     (empty("No destination needs attention", html! { a href="/console/tenants" { "Choose a tenant" } " to see all of its destinations." }))
                 }
@@ -157,7 +153,8 @@ pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
             p.muted { "This list has the global destinations, and those of tenants that are failing, are paused or have a backlog." }
         }
     };
-    Page::new("Destinations", body).into()
+    let add = setup::add_button(&visit, "destination", visit.can_edit().await);
+    Page::new("Destinations", body).with_actions(add).into()
 }
 
 /// Shows the response of the latest failure, unless the history no longer has its event.
@@ -176,17 +173,44 @@ async fn latest_failure(visit: &Visit, latest: &LatestResults) -> Option<Markup>
     })
 }
 
+/// Reads one backlog from the store, because the list of all may not show a pause yet. Fails if there is no such destination.
+async fn own_backlog(visit: &Visit, path: &str, name: &str) -> Result<Result<List<Backlog>>> {
+    match visit
+        .get::<DestinationStatus>(&format!("{path}/status"))
+        .await
+    {
+        Ok(status) => {
+            let backlog = Backlog {
+                tenant: visit.tenant.clone(),
+                name: name.to_owned(),
+                events: status.backlog_events,
+                paused_since: status.paused_since,
+            };
+            Ok(Ok(List {
+                items: vec![backlog],
+                next: None,
+                gaps: Vec::new(),
+            }))
+        }
+        Err(problem) if matches!(problem.status, 403 | 404) => Err(problem),
+        Err(problem) => Ok(Err(problem)),
+    }
+}
+
 async fn details(visit: &Visit, message: Markup) -> Result<Reply> {
     let path = format!("/destinations/{}", segment(&visit.object));
-    let (object, name): (TenantObject, _) = (
-        visit.get(&path).await?,
-        format!(
-            "{}/{}",
-            visit.tenant.as_deref().unwrap_or_default(),
-            visit.object
+    // The API does not show the settings of a global destination.
+    let (object, name) = match &visit.tenant {
+        Some(tenant) => (
+            Some(visit.get::<TenantObject>(&path).await?),
+            format!("{tenant}/{}", visit.object),
         ),
+        None => (None, visit.object.clone()),
+    };
+    let ((all, notices), steps) = (
+        read(visit, own_backlog(visit, &path, &name).await?).await?,
+        setup::after_destination(visit).await,
     );
-    let (all, notices) = read(visit).await?;
     let destination = all
         .into_iter()
         .find(|found| found.latest.name == name)
@@ -196,7 +220,7 @@ async fn details(visit: &Visit, message: Markup) -> Result<Reply> {
         latest_failure(visit, &destination.latest).await,
     );
     let body = html! {
-        (message) (notices)
+        (message) (notices) (steps.unwrap_or_default())
         @if destination.is_paused {
             (notice("warn", "this destination is paused", Some("its events wait in the backlog until it is resumed")))
         } @else if latest.circuit_open {
@@ -207,14 +231,15 @@ async fn details(visit: &Visit, message: Markup) -> Result<Reply> {
             div { dt { "Circuit" } dd { (destination.circuit()) } }
             div { dt { "Backlog" } dd { (destination.backlog.map_or("–".into(), number)) } }
             div { dt { "Last delivery" } dd { @if destination.has_history { (ago(latest.succeeded_at, visit.now)) } @else { "–" } } }
-            @if let Some(url) = &object.settings.url { div.whole { dt { "URL" } dd.mono { bdi { (url) } } } }
+            @if let Some(url) = object.as_ref().and_then(|object| object.settings.url.as_ref()) { div.whole { dt { "URL" } dd.mono { bdi { (url) } } } }
         }
         (failure.unwrap_or_default())
     };
-    let (url, only_this) = (visit.link(&path), [("destination", &object.name)]);
+    let (url, only_this) = (visit.link(&path), [("destination", &visit.object)]);
     let actions = html! {
         a.button href=(with_query(&visit.link("/events"), &only_this)) { "Events" }
         @if visit.can_act() {
+            @if object.is_some_and(|object| object.managed_by == "api") { a.button href={ (url) "/edit" } { "Edit" } }
             (action_button(&url, "test", "Send a test event", "", &[]))
             @if destination.is_paused { (action_button(&url, "resume", "Resume", "primary", &[])) } @else { (action_button(&url, "pause", "Pause", "", &[])) }
         }

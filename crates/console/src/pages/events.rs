@@ -96,12 +96,20 @@ fn row(visit: &Visit, event: &Event) -> Markup {
     }
 }
 
+pub(super) fn rows(visit: &Visit, events: &[Event]) -> Markup {
+    let headings = ["Type", "State", "Source", "Id", "Key", "Received (UTC)"];
+    table(
+        &headings,
+        html! { @for event in events { (row(visit, event)) } },
+    )
+}
+
 fn results(visit: &Visit, events: &List<Event>, given: &[(&str, &str)]) -> Markup {
     html! {
         (gaps(&events.gaps))
         div.card.flush {
             @if !events.items.is_empty() {
-                (table(&["Type", "State", "Source", "Id", "Key", "Received (UTC)"], html! { @for event in &events.items { (row(visit, event)) } }))
+                (rows(visit, &events.items))
             } @else if given.is_empty() {
                 (empty("No events yet", html! {
                     "Events appear here when a source accepts them. If a provider has sent one, look at the "

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use maud::{Markup, Render, html};
 
 use super::destinations::{self, Destination};
-use super::parked;
+use super::{parked, setup};
 use crate::client::{Problem, Result};
 use crate::model::{Activity, Backlog, Health, LatestResults, List, ParkedKey, Queue, Tenant};
 use crate::view::chart::{Chart, Series, queue_gauge};
@@ -209,7 +209,16 @@ fn queue_card(queue: &Queue) -> Markup {
     }
 }
 
-fn first_steps(visit: &Visit) -> Markup {
+/// Says what to do while no deliveries arrive.
+async fn first_steps(visit: &Visit) -> Markup {
+    if let Some(steps) = setup::steps(visit).await {
+        return steps;
+    }
+    let has_no_tenant = |all: List<Tenant>| all.items.is_empty();
+    if visit.tenant.is_none() && visit.get("/tenants?limit=1").await.is_ok_and(has_no_tenant) {
+        let advice = html! { "A tenant is a customer or a team, with its own sources, destinations and events." };
+        return html! { div.card.flush { (empty("Welcome to Hookgate", html! { (advice) br; (setup::add_button(visit, "tenant", visit.is_admin())) })) } };
+    }
     let advice = match visit.tenant.is_some() {
         true => {
             html! { "Give the URL of " a href=(visit.link("/sources")) { "a source" } " to its provider, or choose a longer period." }
@@ -240,17 +249,23 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
         Ok(_) => visit.get(&format!("/parked?limit={MAX_SHOWN}")).await,
         Err(problem) => Err(Problem::clone(problem)),
     };
+    let has_traffic = |Activity { total, .. }: &Activity| {
+        total.accepted + total.duplicate + total.rejected + total.delivered + total.failed > 0
+    };
+    let advice = match &activity {
+        Ok(activity) if has_traffic(activity) => Markup::default(),
+        Ok(_) => first_steps(&visit).await,
+        Err(_) => setup::steps(&visit).await.unwrap_or_default(),
+    };
     let body = html! {
         div data-refresh="5" {
             @if let Some(tenant) = tenant.filter(|tenant| tenant.state != "active") {
                 (notice("warn", &format!("this tenant is {}", tenant.state), Some("its events are not delivered")))
             }
             @for problem in health.as_ref().err().into_iter().chain(keys.as_ref().err()) { (problem) }
+            (advice)
             (attention(&visit, &health, &backlogs, &keys))
-            @if let Ok(Activity { total, gaps: found, .. }) = &activity {
-                (gaps(found))
-                @if total.accepted + total.duplicate + total.rejected + total.delivered + total.failed == 0 { (first_steps(&visit)) }
-            }
+            @if let Ok(activity) = &activity { (gaps(&activity.gaps)) }
             div.charts {
                 @if let Ok(activity) = &activity { @for chart in &CHARTS { (chart.draw(activity)) } }
                 @if let Some(queue) = &queue { (queue_card(queue)) }

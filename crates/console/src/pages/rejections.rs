@@ -67,6 +67,14 @@ fn row(visit: &Visit, rejection: &Rejection) -> Markup {
     }
 }
 
+pub(super) fn rows(visit: &Visit, rejections: &[Rejection]) -> Markup {
+    let headings = ["Cause", "Response", "Source", "Received (UTC)"];
+    table(
+        &headings,
+        html! { @for rejection in rejections { (row(visit, rejection)) } },
+    )
+}
+
 pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
     let filter = visit.fields.select(&["source"]);
     let rejections: List<Rejection> = visit.get(&page_of(&visit, "/rejections", &filter)).await?;
@@ -79,7 +87,7 @@ pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
             @if rejections.items.is_empty() {
                 (empty("No rejections", "If a provider reports failed deliveries that are not listed here, check the URL that it sends to."))
             } @else {
-                (table(&["Cause", "Response", "Source", "Received (UTC)"], html! { @for rejection in &rejections.items { (row(&visit, rejection)) } }))
+                (rows(&visit, &rejections.items))
             }
         }
         (pager(&visit, "/rejections", &filter, rejections.next.as_deref()))

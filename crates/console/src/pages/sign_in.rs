@@ -1,19 +1,20 @@
-//! Starts and ends sessions.
+//! Starts sessions with a token or a link to the portal, and ends them.
 
 use std::net::IpAddr;
 use std::sync::Arc;
 
 use axum::Extension;
-use axum::extract::{Request, State};
-use axum::http::{StatusCode, header};
+use axum::extract::{Path, Request, State};
+use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse as _, Redirect, Response};
+use hookgate_control::{Api, Session};
 use maud::html;
 
-use crate::client::{ApiClient, Problem, Result};
-use crate::model::Actor;
-use crate::session::Sessions;
+use crate::client::{Problem, Result};
+use crate::fields::Fields;
+use crate::session;
 use crate::view::layout::{self, Page};
-use crate::visit::Fields;
+use crate::visit::link;
 
 /// Returns the page to show after signing in, which must be one of the console's.
 fn next_page(fields: &Result<Fields>) -> &str {
@@ -35,6 +36,7 @@ fn form(next: &str, result: &Result<()>) -> Response {
             button.button.primary { "Sign in" }
         }
         p.muted { "Use a token of the management API. " code { "hookgate init" } " writes the first one to " code { "admin.key" } "." }
+        p.muted { "If a link from another site has brought you here before, open the portal there again." }
     };
     layout::bare(&Page::new("Sign in", body).with_status_of(result))
 }
@@ -44,53 +46,104 @@ pub(crate) async fn show(request: Request) -> Response {
     form(next_page(&Fields::read(&parts, body).await), &Ok(()))
 }
 
+fn enter(session: &Session, headers: &HeaderMap, page: &str) -> Response {
+    (
+        [(header::SET_COOKIE, session::cookie(session, headers))],
+        Redirect::to(page),
+    )
+        .into_response()
+}
+
 pub(crate) async fn submit(
-    State(sessions): State<Arc<Sessions>>,
+    State(api): State<Arc<Api>>,
     Extension(peer): Extension<IpAddr>,
     request: Request,
 ) -> Response {
     let (parts, body) = request.into_parts();
     let fields = Fields::read(&parts, body).await;
-    let cookie = async {
-        // A token that was copied from a file may start with a byte order mark.
-        let token = fields
-            .as_ref()
-            .map_err(Clone::clone)?
-            .get("token")
-            .unwrap_or_default()
-            .trim_start_matches('\u{feff}');
-        let client = ApiClient {
-            api: Arc::clone(&sessions.api),
-            token: token.to_owned(),
-            peer,
-        };
-        match client.get::<Actor>("/whoami").await {
-            Ok(_) => sessions.start(token, &parts.headers),
-            Err(problem) if problem.status == 401 => Err(Problem::new(
+    let session = async {
+        let token = fields.as_ref().map_err(Clone::clone)?.get("token");
+        match api
+            .sign_in()
+            .with_token(token.unwrap_or_default(), peer)
+            .await
+        {
+            Err(problem) if problem.status == StatusCode::UNAUTHORIZED => Err(Problem::new(
                 StatusCode::FORBIDDEN,
                 "the token is unknown, revoked or expired",
             )),
-            Err(problem) => Err(problem),
+            result => Ok(result?),
         }
     };
-    match cookie.await {
-        Ok(cookie) => (
-            [(header::SET_COOKIE, cookie)],
-            Redirect::to(next_page(&fields)),
-        )
-            .into_response(),
+    match session.await {
+        Ok(session) => enter(&session, &parts.headers, next_page(&fields)),
         Err(problem) => form(next_page(&fields), &Err(problem)),
     }
 }
 
-pub(crate) async fn sign_out(request: Request) -> Response {
+/// Asks for a click, so that a program that previews or scans the link does not use it up.
+fn link_form(tenant: &str, code: Option<&str>, result: &Result<()>) -> Response {
+    let body = html! {
+        @if let Err(problem) = result { (problem) }
+        @if result.is_ok() || code.is_some() {
+            form.stack method="post" action=(link(Some(tenant), "/portal")) {
+                p { "See and manage the webhooks of " strong { bdi { (tenant) } } "." }
+                noscript { "This link needs JavaScript." }
+                input #code type="hidden" name="code" value=[code];
+                button.button.primary autofocus { "Open the portal" }
+            }
+        }
+    };
+    layout::bare(&Page::new("Webhook portal", body).with_status_of(result))
+}
+
+pub(crate) async fn show_link(Path(tenant): Path<String>) -> Response {
+    link_form(&tenant, None, &Ok(()))
+}
+
+pub(crate) async fn open_link(
+    State(api): State<Arc<Api>>,
+    Path(tenant): Path<String>,
+    request: Request,
+) -> Response {
     let (parts, body) = request.into_parts();
-    match Fields::read(&parts, body).await {
-        Ok(_) => (
-            [(header::SET_COOKIE, Sessions::end())],
-            Redirect::to("/console/sign-in"),
-        )
-            .into_response(),
-        Err(problem) => layout::bare_problem(&problem),
+    let fields = match Fields::read(&parts, body).await {
+        Ok(fields) => fields,
+        Err(problem) => return layout::bare_problem(&problem),
+    };
+    let code = fields.get("code");
+    match api
+        .sign_in()
+        .with_link(&tenant, code.unwrap_or_default())
+        .await
+        .map_err(Problem::from)
+    {
+        Ok(session) => enter(&session, &parts.headers, &link(Some(&tenant), "")),
+        Err(problem) if problem.status() == StatusCode::UNAUTHORIZED => link_form(
+            &tenant,
+            None,
+            &Err(Problem {
+                status: StatusCode::FORBIDDEN.as_u16(),
+                ..problem
+            }),
+        ),
+        // The link is still unused, so the visitor can try again.
+        Err(problem) => link_form(&tenant, code, &Err(problem)),
     }
+}
+
+pub(crate) async fn sign_out(State(api): State<Arc<Api>>, request: Request) -> Response {
+    let (parts, body) = request.into_parts();
+    if let Err(problem) = Fields::read(&parts, body).await {
+        return layout::bare_problem(&problem);
+    }
+    let session = session::session_of(&parts.headers).unwrap_or_default();
+    let response = match api.sign_in().end(session).await {
+        Ok(()) => Redirect::to("/console/sign-in").into_response(),
+        Err(problem) => {
+            let hint = "this browser is signed out, but a copy of its cookie would work until the session expires";
+            layout::bare_problem(&Problem::from(problem).with_hint(hint))
+        }
+    };
+    ([(header::SET_COOKIE, session::expired_cookie())], response).into_response()
 }

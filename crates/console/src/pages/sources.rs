@@ -4,12 +4,13 @@ use std::sync::Arc;
 
 use maud::{Markup, html};
 
+use super::setup;
 use crate::client::Result;
 use crate::model::{Health, LatestResults, List, TenantObject};
 use crate::view::components::{badge, empty, table};
 use crate::view::format::ago;
 use crate::view::layout::{Page, Reply};
-use crate::visit::{Visit, with_query};
+use crate::visit::{Visit, segment, with_query};
 
 fn row(visit: &Visit, source: &TenantObject, health: Option<&Health>) -> Markup {
     let search = |path| with_query(&visit.link(path), &[("source", &source.name)]);
@@ -22,7 +23,7 @@ fn row(visit: &Visit, source: &TenantObject, health: Option<&Health>) -> Markup 
     });
     html! {
         tr {
-            td { a href=(search("/events")) { (source.name) } }
+            td { a href=(visit.link(&format!("/sources/{}", segment(&source.name)))) { (source.name) } }
             td data-label="Health" { @match &latest {
                 Some(LatestResults { failing: true, .. }) => a href=(search("/rejections")) { (badge("rejecting")) },
                 Some(LatestResults { succeeded_at: Some(_), .. }) => (badge("healthy")),
@@ -43,7 +44,7 @@ pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
         @if let Err(problem) = &health { (problem) }
         div.card.flush {
             @if sources.items.is_empty() {
-                (empty("There are no sources yet", html! { "A source is the URL that a provider sends to. Add one with " code { "hookgate sources create" } " or the API." }))
+                (empty("There are no sources yet", "A source is the URL that a provider sends to. Add one for each provider account."))
             } @else {
                 (table(&["Name", "Health", "Provider", "URL for the provider", "Last accepted"], html! {
                     @for source in &sources.items { (row(&visit, source, health.as_ref().ok())) }
@@ -51,5 +52,6 @@ pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
             }
         }
     };
-    Page::new("Sources", body).into()
+    let add = setup::add_button(&visit, "source", visit.can_edit().await);
+    Page::new("Sources", body).with_actions(add).into()
 }

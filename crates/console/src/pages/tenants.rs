@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use maud::html;
 
+use super::setup;
 use crate::client::Result;
 use crate::model::{List, Tenant};
 use crate::view::components::{badge, empty, field, pager, table};
@@ -58,7 +59,7 @@ pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
             @if !tenants.items.is_empty() {
                 (table(&["Name", "State", "Defined in", "Last change"], rows))
             } @else if prefix.is_empty() {
-                (empty("There are no tenants yet", html! { "Create one with " code { "hookgate tenants create NAME" } "." }))
+                (empty("There are no tenants yet", "A tenant is a customer or a team, with its own sources, destinations and events. Add one to begin."))
             } @else {
                 (empty("No tenant matches", "Enter the start of a name, or nothing to list all tenants."))
             }
@@ -66,6 +67,6 @@ pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
         (pager(&visit, "/tenants", &visit.fields.select(&["name"]), next))
     };
     Page::new("Tenants", body)
-        .with_actions(html! { a.button href="/console" { "Overview of all tenants" } })
+        .with_actions(setup::add_button(&visit, "tenant", visit.is_admin()))
         .into()
 }

@@ -105,5 +105,5 @@ pub(crate) fn action_button(
 
 /// Hides the button of a destructive action behind a question.
 pub(crate) fn confirmation(label: &str, question: &str, button: impl Render) -> Markup {
-    html! { details.confirm { summary.button { (label) "…" } div.popover { p { (question) } (button) } } }
+    html! { details.confirm name="confirm" { summary.button { (label) "…" } div.popover { p { (question) } (button) } } }
 }

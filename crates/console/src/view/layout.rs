@@ -7,15 +7,29 @@ use maud::{DOCTYPE, Markup, Render, html};
 use crate::client::{Problem, Result};
 use crate::visit::{Visit, link};
 
-/// The path and the label of each section, and whether it exists only for one tenant.
-const SECTIONS: [(&str, &str, bool); 7] = [
-    ("", "Overview", false),
-    ("events", "Events", false),
-    ("rejections", "Rejections", false),
-    ("sources", "Sources", true),
-    ("destinations", "Destinations", false),
-    ("parked", "Parked keys", false),
-    ("replays", "Replays", true),
+/// The pages on which the sidebar has a section.
+#[derive(Clone, Copy)]
+enum Shown {
+    Always,
+    ForOneTenant,
+    ForAllTenants,
+    /// For one tenant, and only to an admin.
+    ToAdmin,
+}
+
+/// The path and the label of each section.
+const SECTIONS: [(&str, &str, Shown); 11] = [
+    ("", "Overview", Shown::Always),
+    ("events", "Events", Shown::Always),
+    ("rejections", "Rejections", Shown::Always),
+    ("sources", "Sources", Shown::ForOneTenant),
+    ("destinations", "Destinations", Shown::Always),
+    ("routes", "Routes", Shown::ForOneTenant),
+    ("parked", "Parked keys", Shown::Always),
+    ("replays", "Replays", Shown::ForOneTenant),
+    ("settings", "Settings", Shown::ToAdmin),
+    ("tenants", "Tenants", Shown::ForAllTenants),
+    ("plugins", "Plugins", Shown::ForAllTenants),
 ];
 
 pub(crate) struct Page {
@@ -50,8 +64,13 @@ impl Page {
 
     /// Takes the status of the call on which the page's content depends.
     pub fn with_status_of<T>(self, result: &Result<T>) -> Self {
+        self.with_problem(result.as_ref().err())
+    }
+
+    /// Takes the status of a problem that the page shows.
+    pub fn with_problem(self, problem: Option<&Problem>) -> Self {
         Self {
-            status: result.as_ref().err().map_or(self.status, Problem::status),
+            status: problem.map_or(self.status, Problem::status),
             ..self
         }
     }
@@ -111,27 +130,32 @@ pub(crate) fn bare_problem(problem: &Problem) -> Response {
 
 fn sidebar(visit: &Visit, section: &str) -> Markup {
     // A tenant's token always gets its own links, also on the error page for another tenant's URL.
-    let tenant = visit.actor.tenant.as_deref().or(visit.tenant.as_deref());
-    let current = |path: &str| {
-        (path == section || (path, section) == ("events", "deliveries")).then_some("page")
+    let tenant = visit.actor().tenant.as_deref().or(visit.tenant.as_deref());
+    let section = match section.strip_prefix("new-") {
+        Some(noun) => format!("{noun}s"),
+        None => section.replace("deliveries", "events"),
+    };
+    let is_shown = |shown| match shown {
+        Shown::Always => true,
+        Shown::ForOneTenant => tenant.is_some(),
+        Shown::ForAllTenants => tenant.is_none(),
+        Shown::ToAdmin => tenant.is_some() && visit.is_admin(),
     };
     html! {
         header.sidebar {
             (brand())
             div.scope {
                 strong { (tenant.unwrap_or("All tenants")) }
-                @if visit.is_operator() {
-                    a href="/console/tenants" aria-current=[current("tenants")] { @if tenant.is_some() { "Switch" } @else { "Choose" } }
-                }
+                @if visit.is_operator() && tenant.is_some() { a href="/console/tenants" { "Switch" } }
             }
             nav aria-label="Sections" {
-                @for (path, label, _) in SECTIONS.iter().filter(|(.., needs_tenant)| tenant.is_some() || !needs_tenant) {
-                    a href=(link(tenant, format!("/{path}").trim_end_matches('/'))) aria-current=[current(path)] { (label) }
+                @for (path, label, _) in SECTIONS.iter().filter(|(.., shown)| is_shown(*shown)) {
+                    a href=(link(tenant, format!("/{path}").trim_end_matches('/'))) aria-current=[(*path == section).then_some("page")] { (label) }
                 }
             }
             form.account method="post" action="/console/sign-out" {
-                span { bdi { (visit.actor.name) } small { (visit.actor.role) } }
-                button.button { "Sign out" }
+                span { bdi { (visit.actor().name) } small { (visit.actor().role.name()) } }
+                @if visit.has_session { button.button { "Sign out" } }
             }
         }
     }

@@ -19,9 +19,17 @@ use crate::problem::{ApiError, ApiResult};
 const BAD_NAME: &str =
     "a name in the path is not valid\nhint: use at most 63 lower-case letters, digits and hyphens";
 
-/// The address from which a request has come.
-#[derive(Clone, Copy)]
-pub(super) struct Peer(pub IpAddr);
+const NO_TOKEN: &str =
+    "the request has no token\nhint: send the header `Authorization: Bearer TOKEN`";
+
+/// The sender of a request.
+#[derive(Clone)]
+pub(super) enum Caller {
+    /// A client at this address, which must send a token.
+    Client(IpAddr),
+    /// The console, on behalf of a visitor whom it has identified.
+    Console(Actor),
+}
 
 fn bearer_token(headers: &HeaderMap) -> Option<TokenDigest> {
     let (scheme, token) = headers
@@ -34,13 +42,11 @@ fn bearer_token(headers: &HeaderMap) -> Option<TokenDigest> {
         .then(|| TokenDigest::of(token.trim().as_bytes()))
 }
 
-async fn authenticate(
+pub(super) async fn authenticate(
     state: &Arc<ApiState>,
-    token: Option<TokenDigest>,
+    token: TokenDigest,
     peer: IpAddr,
 ) -> ApiResult<Actor> {
-    let missing = "the request has no token\nhint: send the header `Authorization: Bearer TOKEN`";
-    let token = token.ok_or_else(|| ApiError::new(StatusCode::UNAUTHORIZED, missing))?;
     // Failed logins must not lock out the operator.
     if let Some(actor) = state.control.configured_actor(token) {
         return Ok(actor);
@@ -66,21 +72,33 @@ fn is_name(text: &str) -> bool {
 
 pub(super) async fn guard(
     State(state): State<Arc<ApiState>>,
-    Extension(Peer(peer)): Extension<Peer>,
+    Extension(caller): Extension<Caller>,
     route: MatchedPath,
     names: Result<RawPathParams, RawPathParamsRejection>,
     mut request: Request,
     next: Next,
 ) -> ApiResult<Response> {
-    let actor = authenticate(&state, bearer_token(request.headers()), peer).await?;
+    let is_console = matches!(caller, Caller::Console(_));
+    let actor = match caller {
+        Caller::Console(actor) => actor,
+        Caller::Client(peer) => {
+            let token = bearer_token(request.headers());
+            let token = token.ok_or_else(|| ApiError::new(StatusCode::UNAUTHORIZED, NO_TOKEN))?;
+            request.extensions_mut().insert(token);
+            authenticate(&state, token, peer).await?
+        }
+    };
     if let Some(tenant) = &actor.tenant {
         state
             .throttles
-            .admit_tenant(tenant, !request.method().is_safe())?;
+            .admit_tenant(tenant, !request.method().is_safe(), is_console)?;
     }
-    let names = names
-        .ok()
-        .filter(|names| names.iter().all(|(_, name)| is_name(name)));
+    // The file may give a global destination any name.
+    let names = names.ok().filter(|names| {
+        names
+            .iter()
+            .all(|(key, name)| key == "destination" || is_name(name))
+    });
     let names = names.ok_or_else(|| ApiError::new(StatusCode::BAD_REQUEST, BAD_NAME))?;
     let tenant = names
         .iter()

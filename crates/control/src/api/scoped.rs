@@ -6,6 +6,7 @@ use axum::extract::{FromRequestParts, RawPathParams};
 use axum::http::request::Parts;
 use hookgate_history::HistoryStore;
 
+use super::backlogs::BacklogCache;
 use super::extract::actor;
 use super::state::{ApiState, turn};
 use crate::host::Host;
@@ -83,12 +84,16 @@ impl Scoped {
         self.state.join(operation).await
     }
 
+    pub fn backlogs(&self) -> Arc<BacklogCache> {
+        Arc::clone(&self.state.backlogs)
+    }
+
     /// Writes an audit record. `object` is a path below the tenant.
     pub async fn audit(&self, action: &'static str, object: String) -> ApiResult<()> {
         let scope = Arc::clone(&self.scope);
         let record = self
             .state
-            .run(move |control| control.record(&scope.actor, action, &scope.tenant, &object));
+            .run(move |control| control.record(&scope.actor, action, scope.only(), object));
         record.await
     }
 }

@@ -11,6 +11,7 @@ use tokio::sync::{Mutex, Semaphore};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
+use super::backlogs::BacklogCache;
 use super::permits::OperationLimits;
 use super::throttle::Throttles;
 use crate::follower::{Awaited, Follower};
@@ -33,6 +34,7 @@ pub(super) struct ApiState {
     pub throttles: Throttles,
     pub follower: Follower,
     pub limits: OperationLimits,
+    pub backlogs: Arc<BacklogCache>,
     /// Held while a plugin is changed, so that compiling takes only one permit.
     pub plugin_lock: Mutex<()>,
     permits: Arc<Semaphore>,
@@ -66,6 +68,7 @@ impl ApiState {
         Self {
             throttles: Throttles::new(Arc::clone(&clock)),
             outage: OutageLog::new(Arc::clone(&clock)),
+            backlogs: Arc::new(BacklogCache::new(Arc::clone(&clock))),
             control: Control::new(host, clock),
             follower,
             limits: OperationLimits::default(),

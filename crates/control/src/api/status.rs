@@ -1,9 +1,11 @@
 //! The routes that show the state of one tenant, or of all: counts, health, backlogs and the queue.
 
+use std::cmp::Reverse;
 use std::sync::Arc;
 
 use axum::http::StatusCode;
 use axum::response::Response;
+use hookgate_history::held_backlog;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
@@ -13,7 +15,7 @@ use super::extract::QueryParameters;
 use super::reply;
 use super::scoped::Scoped;
 use super::state::ApiState;
-use crate::host::delivery::{DestinationStatus, QueueStatus};
+use crate::host::delivery::QueueStatus;
 use crate::operations::activity::{self, Activity, Health, MAX_LISTED, Period};
 use crate::problem::ApiResult;
 use crate::time::Timestamp;
@@ -50,7 +52,7 @@ struct Backlog {
     paused_since: Option<Timestamp>,
 }
 
-/// The backlogs of several destinations.
+/// The backlogs of several destinations. They can be 2 seconds old.
 #[derive(Serialize, ToSchema)]
 struct BacklogList {
     items: Vec<Backlog>,
@@ -103,33 +105,36 @@ async fn get_overall_health(all: Scoped) -> ApiResult<Response> {
     responses((status = OK, description = "The backlogs", body = BacklogList)),
 )]
 async fn list_backlogs(tenant: Scoped) -> ApiResult<Response> {
-    let scope = &tenant.scope;
-    let mut stored = tenant
-        .delivery(|host| async move { Ok(host.backlogs().await?) })
+    let (scope, cache) = (&tenant.scope, tenant.backlogs());
+    let stored = tenant
+        .delivery(|host| async move { Ok(cache.read(&*host).await?) })
         .await?;
-    let backlog = |(name, status): (String, DestinationStatus)| Backlog {
-        tenant: scope.owner_of(&name),
-        name,
-        events: status.backlog_events,
-        paused_since: status.paused_since,
+    let mut names = scope.listed_destinations();
+    if let Some(tenant) = scope.only() {
+        names.extend(Some(held_backlog(tenant)).filter(|name| stored.contains_key(name)));
+    } else {
+        let mut others: Vec<_> = stored
+            .iter()
+            .filter(|(name, _)| !scope.is_global(name))
+            .collect();
+        others.sort_by_key(|(_, status)| Reverse(status.backlog_events));
+        names.extend(
+            others
+                .into_iter()
+                .take(MAX_LISTED)
+                .map(|(name, _)| name.clone()),
+        );
+    }
+    let backlog = |name: String| {
+        let status = stored.get(&name);
+        Backlog {
+            tenant: scope.owner_of(&name),
+            events: status.map_or(0, |status| status.backlog_events),
+            paused_since: status.and_then(|status| status.paused_since),
+            name,
+        }
     };
-    let listed = scope.listed_destinations().into_iter();
-    let mut items: Vec<_> = listed
-        .map(|name| {
-            stored
-                .remove_entry(&name)
-                .unwrap_or_else(|| (name, DestinationStatus::default()))
-        })
-        .map(backlog)
-        .collect();
-    let mut others: Vec<_> = stored.into_iter().map(backlog).collect();
-    others.retain(|other| {
-        scope
-            .only()
-            .is_none_or(|tenant| other.name == hookgate_history::held_backlog(tenant))
-    });
-    others.sort_by_key(|other| std::cmp::Reverse(other.events));
-    items.extend(others.into_iter().take(MAX_LISTED));
+    let items = names.into_iter().map(backlog).collect();
     Ok(reply::json(StatusCode::OK, &BacklogList { items }))
 }
 

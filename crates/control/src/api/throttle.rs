@@ -1,4 +1,4 @@
-//! Limits failed logins by address, and requests by tenant. The counts are per process, and start again each minute.
+//! Limits failed logins by address, requests by tenant, and new sessions by token. The counts are per process, and start again each minute.
 
 use std::collections::{HashMap, HashSet};
 use std::net::{IpAddr, Ipv6Addr};
@@ -13,19 +13,34 @@ const WINDOW_SECONDS: u64 = 60;
 
 const MAX_FAILED_LOGINS: u32 = 20;
 
-/// The limits for all tokens of one tenant together.
+/// The limits for all tokens of one tenant together, and separately for all of its users in the console.
 const MAX_CHANGES: u32 = 120;
 const MAX_READS: u32 = 1200;
 
-/// The maximum number of addresses, and of tokens, that are remembered.
+/// The limit for one token.
+const MAX_SIGN_INS: u32 = 60;
+
+/// A group of requests that share a limit.
+#[derive(PartialEq, Eq, Hash)]
+enum RequestClass {
+    Tenant {
+        name: String,
+        is_change: bool,
+        is_console: bool,
+    },
+    SignIn(TokenDigest),
+}
+
+/// The maximum number of addresses, of tokens, and of tickets that are remembered.
 const MAX_REMEMBERED: usize = 100_000;
 
 #[derive(Default)]
 struct ThrottleCounts {
     window: u64,
     failed_logins: HashMap<IpAddr, u32>,
-    /// The requests by tenant, and by whether they are changes.
-    requests: HashMap<(String, bool), u32>,
+    requests: HashMap<RequestClass, u32>,
+    /// The ids of the sessions and links that have been found to have ended. The store is not asked about them again.
+    ended: HashSet<String>,
     /// The tokens that have been valid. Behind a load balancer all clients have one address, and these must keep working.
     known: HashSet<TokenDigest>,
 }
@@ -58,6 +73,7 @@ impl Throttles {
         if counts.window != now / WINDOW_SECONDS {
             (counts.window, counts.failed_logins, counts.requests) =
                 (now / WINDOW_SECONDS, HashMap::new(), HashMap::new());
+            counts.ended = HashSet::new();
         }
         (counts, WINDOW_SECONDS - now % WINDOW_SECONDS)
     }
@@ -88,20 +104,48 @@ impl Throttles {
         }
     }
 
-    /// Counts a request that was made with a tenant token.
-    pub fn admit_tenant(&self, tenant: &str, is_change: bool) -> ApiResult<()> {
+    pub fn has_ended(&self, ticket: &str) -> bool {
+        self.current().0.ended.contains(ticket)
+    }
+
+    pub fn record_end(&self, ticket: String) {
+        let (mut counts, _) = self.current();
+        if counts.ended.len() < MAX_REMEMBERED {
+            counts.ended.insert(ticket);
+        }
+    }
+
+    fn admit(&self, class: RequestClass, limit: u32, message: &'static str) -> ApiResult<()> {
         let (mut counts, seconds) = self.current();
-        let count = counts
-            .requests
-            .entry((tenant.to_owned(), is_change))
-            .or_default();
-        if *count >= if is_change { MAX_CHANGES } else { MAX_READS } {
-            return Err(ApiError::Throttled(
-                "this tenant has made too many requests in one minute",
-                seconds,
-            ));
+        let count = counts.requests.entry(class).or_default();
+        if *count >= limit {
+            return Err(ApiError::Throttled(message, seconds));
         }
         *count += 1;
         Ok(())
+    }
+
+    /// Counts a request that was made with the role `tenant`.
+    pub fn admit_tenant(&self, tenant: &str, is_change: bool, is_console: bool) -> ApiResult<()> {
+        let class = RequestClass::Tenant {
+            name: tenant.to_owned(),
+            is_change,
+            is_console,
+        };
+        let limit = if is_change { MAX_CHANGES } else { MAX_READS };
+        self.admit(
+            class,
+            limit,
+            "this tenant has made too many requests in one minute",
+        )
+    }
+
+    /// Counts a new session, which is a write to the store.
+    pub fn admit_sign_in(&self, token: TokenDigest) -> ApiResult<()> {
+        self.admit(
+            RequestClass::SignIn(token),
+            MAX_SIGN_INS,
+            "this token has signed in too often in one minute",
+        )
     }
 }

@@ -10,7 +10,7 @@ use crate::model::document::TenantConfig;
 use crate::time::Timestamp;
 
 /// The reason why an operation on destinations or parked keys failed.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub enum DeliveryError {
     /// This process can never do it. The message is for the client.
     Unsupported(&'static str),

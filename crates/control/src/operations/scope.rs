@@ -68,7 +68,11 @@ impl TenantScope {
     /// Returns the tenant that a destination belongs to, or `None` for a global one.
     pub fn owner_of(&self, destination: &str) -> Option<String> {
         let (tenant, _) = destination.split_once('/')?;
-        (!self.settings.global_destinations.contains(destination)).then(|| tenant.to_owned())
+        (!self.is_global(destination)).then(|| tenant.to_owned())
+    }
+
+    pub fn is_global(&self, destination: &str) -> bool {
+        self.settings.global_destinations.contains(destination)
     }
 
     /// Returns whether the tenant has a source.
@@ -110,7 +114,7 @@ impl TenantScope {
 
     /// Returns whether the tenant's events can be sent to a destination with this full name.
     pub fn can_reach(&self, name: &String) -> bool {
-        self.destinations.contains(name) || self.settings.global_destinations.contains(name)
+        self.destinations.contains(name) || self.is_global(name)
     }
 
     /// Returns the tenant's settings, unless the file defines it.

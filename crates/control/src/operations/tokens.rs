@@ -41,6 +41,17 @@ pub(crate) struct NewToken {
     pub token: Token,
 }
 
+/// Checks the name under which the audit log shows a token or a person.
+pub(super) fn check_name(field: &str, name: &str) -> ApiResult<()> {
+    if !(1..=MAX_NAME).contains(&name.chars().count()) || name.contains(char::is_control) {
+        return Err(ApiError::invalid(
+            field,
+            format!("the name must have 1 to {MAX_NAME} characters, and no control characters"),
+        ));
+    }
+    Ok(())
+}
+
 impl Control {
     /// Returns the actor of `api.admin_token`, if this is its digest.
     pub fn configured_actor(&self, digest: TokenDigest) -> Option<Actor> {
@@ -89,12 +100,7 @@ impl Control {
             tenant,
             expires_in,
         } = settings;
-        if !(1..=MAX_NAME).contains(&name.chars().count()) || name.contains(char::is_control) {
-            return Err(ApiError::invalid(
-                "name",
-                format!("the name must have 1 to {MAX_NAME} characters, and no control characters"),
-            ));
-        }
+        check_name("name", &name)?;
         if tenant.is_some() != (role == Role::Tenant) {
             return Err(ApiError::invalid(
                 "tenant",

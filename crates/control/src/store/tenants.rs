@@ -196,7 +196,7 @@ impl ControlStore {
     }
 
     /// Stores each tenant whose stored version is still that of its row, and the audit record if there is any such tenant.
-    /// Returns their number. Creating or deleting a tenant revokes all tokens for its name.
+    /// Returns their number. Creating or deleting a tenant revokes all tokens and sessions for its name.
     pub(crate) fn put_tenants(&self, rows: &[TenantRow], audit: &AuditRecord) -> Result<usize> {
         self.database.write(|| {
             let (mut head, mut written) = (self.head()?.0, 0);
@@ -213,6 +213,7 @@ impl ControlStore {
                         "DELETE FROM {tokens} WHERE tenant = $1",
                         &row![&*row.name].0,
                     )?;
+                    self.delete_sessions_of(&row.name)?;
                 }
                 head.replace(before.version, audit.at.0.max(head.version + 1));
                 self.upsert(row, head.version)?;

@@ -43,6 +43,12 @@ const RULES: &str = "
     get tenants/{tenant}/activity vo
     get tenants/{tenant}/health vo
     get tenants/{tenant}/backlogs vo
+    post tenants/{tenant}/portal-links o
+    delete tenants/{tenant}/sessions o
+    get destinations/{destination}/status v
+    post destinations/{destination}/pause
+    post destinations/{destination}/resume
+    post destinations/{destination}/test
     get activity v
     get health v
     get backlogs v
@@ -107,6 +113,7 @@ fn every_route_admits_exactly_the_tokens_of_its_rule() {
                 ("{id}", &id),
                 ("{plugin}", "x"),
                 ("{replay}", "1"),
+                ("{destination}", "acme%2Fglobal"),
                 ("{delivery}", &delivery),
             ] {
                 target = target.replace(name, value);
@@ -401,4 +408,23 @@ fn a_tenant_token_sees_only_its_own_backlogs() {
             "other/app"
         ]
     );
+}
+
+#[test]
+fn requests_share_a_reading_of_the_backlogs_until_it_is_old_or_a_destination_is_paused() {
+    let site = Site::sqlite();
+    let process = site.start();
+    let reads_after = |path| {
+        process.get(path);
+        process.host.backlog_reads.load(SeqCst)
+    };
+    assert_eq!(
+        ["backlogs", "tenants/in-file/backlogs"].map(reads_after),
+        [1, 1]
+    );
+    site.clock.advance(Duration::from_secs(2));
+    assert_eq!(reads_after("backlogs"), 2);
+    process.admin("POST destinations/archive/pause", &json!({}), 200);
+    assert_eq!(reads_after("backlogs"), 3);
+    process.admin("POST destinations/in-file%2Fapp/pause", &json!({}), 404);
 }

@@ -21,6 +21,7 @@ pub(super) struct TestHost {
     pub plugins: Mutex<BTreeMap<String, String>>,
     /// A plugin cannot be loaded while a test holds this.
     pub compiler: Mutex<()>,
+    pub backlog_reads: AtomicU32,
 }
 
 impl Host for TestHost {
@@ -30,6 +31,10 @@ impl Host for TestHost {
 
     fn ingress_url(&self) -> String {
         "https://hooks.example.com".into()
+    }
+
+    fn console_url(&self) -> String {
+        "https://console.example.com".into()
     }
 
     fn history(&self) -> (u64, Option<Location>) {
@@ -124,6 +129,7 @@ impl DeliveryHost for TestHost {
     }
 
     async fn backlogs(&self) -> Result<BTreeMap<String, DestinationStatus>, DeliveryError> {
+        self.backlog_reads.fetch_add(1, SeqCst);
         let names = [
             "archive",
             "acme/global",

@@ -18,6 +18,8 @@ pub(super) fn settings(
     let api = config.api.as_ref()?;
     Some(ApiSettings {
         ingress_url: api.validate(problems),
+        console_url: api.console_url(problems),
+        single_sign_on: api.sso.as_ref().and_then(|sso| sso.settings(problems)),
         listen: address(&api.listen, "api", problems),
         tls: tls(
             "api",
@@ -44,6 +46,32 @@ pub(super) fn settings(
     })
 }
 
+fn console(settings: &Settings, api: &ApiSettings, problems: &mut Problems) {
+    if let Some(sso) = &api.single_sign_on
+        && api.listen.ip().is_loopback()
+        && !sso.proxies.iter().any(|range| range.addr().is_loopback())
+    {
+        let problem = Problem::warning(
+            KeyPath::new(&["api", "sso", "proxies"]),
+            "none of these addresses can connect, because `api.listen` is a loopback address",
+        );
+        problems.add_new(
+            problem.hint(
+                "list \"127.0.0.1\" for a proxy on this machine, or listen on another address",
+            ),
+        );
+    }
+    if (api.console_url.is_some() || api.single_sign_on.is_some())
+        && !settings.worker.sections.has_history()
+    {
+        let problem = Problem::warning(
+            KeyPath::new(&["history"]),
+            "the console cannot show events, rejections or charts, because the history is off",
+        );
+        problems.add_new(problem.hint("add a [history] section"));
+    }
+}
+
 pub(super) fn relations(settings: &Settings, problems: &mut Problems) {
     let (Some(api), at) = (&settings.api, |key| KeyPath::new(&["api", key])) else {
         return;
@@ -59,6 +87,7 @@ pub(super) fn relations(settings: &Settings, problems: &mut Problems) {
         );
         problems.add_new(problem.hint("set `tls_certificate` and `tls_key`, unless a proxy on a trusted network terminates TLS"));
     }
+    console(settings, api, problems);
     if !api.is_shared && settings.backend.queue.is_remote() {
         let problem = Problem::warning(
             at("database"),

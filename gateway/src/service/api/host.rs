@@ -16,6 +16,7 @@ use hookgate_history::Recorder;
 use hookgate_plugin_host::{Plugin as _, Sandbox};
 
 use super::providers;
+use crate::config::api::ApiSettings;
 use crate::config::{Role, Severity};
 use crate::delivery::Name;
 use crate::http::admin::WorkerSlot;
@@ -48,6 +49,7 @@ pub(super) struct TenantHost {
     /// The upload that was last checked, so that it need not be compiled again.
     staged: Mutex<Option<Arc<Upload>>>,
     pub listener_url: OnceLock<String>,
+    pub api_listener_url: OnceLock<String>,
     /// Each tenant's latest quota. It outlasts the sources, so that deleting them does not refill it.
     quotas: Mutex<HashMap<Name, Arc<TenantQuota>>>,
 }
@@ -95,6 +97,7 @@ impl TenantHost {
             uploads: ArcSwap::default(),
             staged: Mutex::default(),
             listener_url: OnceLock::new(),
+            api_listener_url: OnceLock::new(),
             quotas: Mutex::default(),
         }
     }
@@ -108,6 +111,20 @@ impl TenantHost {
             &before.plugins(),
         );
         self.context.store(Arc::new(context));
+    }
+
+    /// Returns a configured URL, or else that of its listener.
+    fn url(
+        &self,
+        configured: fn(&ApiSettings) -> &Option<String>,
+        listener: &OnceLock<String>,
+    ) -> String {
+        let context = self.context.load();
+        let api = context.active.loaded.settings.api.as_ref();
+        let url = api
+            .and_then(|api| configured(api).as_ref())
+            .or(listener.get());
+        url.cloned().unwrap_or_default()
     }
 
     fn recorder(&self) -> Option<Recorder> {
@@ -168,18 +185,11 @@ impl Host for TenantHost {
     }
 
     fn ingress_url(&self) -> String {
-        let context = self.context.load();
-        let configured = context
-            .active
-            .loaded
-            .settings
-            .api
-            .as_ref()
-            .and_then(|api| api.ingress_url.as_ref());
-        configured
-            .or(self.listener_url.get())
-            .cloned()
-            .unwrap_or_default()
+        self.url(|api| &api.ingress_url, &self.listener_url)
+    }
+
+    fn console_url(&self) -> String {
+        self.url(|api| &api.console_url, &self.api_listener_url)
     }
 
     fn providers(&self) -> Vec<Provider> {

@@ -1,17 +1,18 @@
 //! Runs the console's tests in Chromium. They are in `tests/console`, and start their own gateways.
 
+use hookgate_backends::postgres::Postgres;
 use tokio::process::Command;
 
 use super::*;
 
-#[tokio::test]
-async fn the_console_works_in_a_browser() {
+async fn run_in_browser(name: &str, variables: &[(&str, &str)]) {
     let output = Command::new("node")
-        .arg(concat!(
-            env!("CARGO_MANIFEST_DIR"),
-            "/console/console.test.mjs"
+        .arg(format!(
+            "{}/console/{name}.test.mjs",
+            env!("CARGO_MANIFEST_DIR")
         ))
         .env("CARGO_TARGET_DIR", gateway::plugins().parent().unwrap())
+        .envs(variables.iter().copied())
         .kill_on_drop(true)
         .output()
         .await
@@ -22,4 +23,35 @@ async fn the_console_works_in_a_browser() {
         "{}",
         String::from_utf8_lossy(&text)
     );
+}
+
+#[tokio::test]
+async fn failures_are_found_and_repaired() {
+    run_in_browser("console", &[]).await;
+}
+
+#[tokio::test]
+async fn tenants_are_set_up_with_forms() {
+    run_in_browser("forms", &[]).await;
+}
+
+#[tokio::test]
+async fn visitors_reach_only_what_their_role_allows() {
+    run_in_browser("access", &[]).await;
+}
+
+#[tokio::test]
+async fn pages_are_accessible() {
+    run_in_browser("accessibility", &[]).await;
+}
+
+#[tokio::test]
+async fn the_worker_may_be_another_process() {
+    let database = Postgres::shared().database().await.unwrap();
+    let port = world::port().to_string();
+    run_in_browser(
+        "roles",
+        &[("POSTGRES_URL", &database.url), ("QUEUE_PORT", &port)],
+    )
+    .await;
 }

@@ -59,7 +59,8 @@ async fn a_generated_client_onboards_a_tenant_whose_events_are_delivered() {
 
 #[tokio::test]
 async fn generated_requests_get_no_server_error_and_no_response_outside_the_schema() {
-    let (application, site) = (Application::start().await, site_with("[history]\n"));
+    let application = Application::start().await;
+    let site = site_with(&format!("[history]\n{}", global(&application)));
     let gateway = site.serve().await;
     site.finds("", &[]).await;
     run_script(

@@ -1,11 +1,10 @@
-//! The routes that pause, resume and test a tenant's destinations, and that list and change its parked keys.
+//! The routes that list and change parked keys.
 //!
 //! The audit record of a change is written first, so no change lacks one.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use axum::extract::Path;
 use axum::http::StatusCode;
 use axum::response::Response;
 use serde::Deserialize;
@@ -18,12 +17,10 @@ use super::reply;
 use super::scoped::Scoped;
 use super::state::ApiState;
 use crate::host::Host;
-use crate::host::delivery::{
-    DestinationStatus, ParkedAction, ParkedPage, ParkedRequest, TestResult,
-};
+use crate::host::delivery::{ParkedAction, ParkedPage, ParkedRequest};
 use crate::operations::call::Call;
 use crate::operations::scope::{TenantScope, check_terms};
-use crate::problem::{ApiError, ApiResult};
+use crate::problem::ApiResult;
 
 /// The maximum number of keys that one request lists or changes.
 const MAX_KEYS: usize = 100;
@@ -36,10 +33,6 @@ const MAX_SCAN: Duration = Duration::from_secs(2);
 
 pub(super) fn routes() -> OpenApiRouter<Arc<ApiState>> {
     OpenApiRouter::new()
-        .routes(routes!(get_destination_status))
-        .routes(routes!(pause_destination))
-        .routes(routes!(resume_destination))
-        .routes(routes!(test_destination))
         .routes(routes!(list_parked_keys, change_parked_keys))
         .routes(routes!(list_all_parked_keys))
 }
@@ -198,85 +191,4 @@ async fn change_parked_keys(
         tenant.audit(action, "parked".into()).await?;
     }
     parked(&tenant, request).await
-}
-
-fn full_name(tenant: &Scoped, name: &str) -> ApiResult<String> {
-    tenant
-        .scope
-        .own_destination(name)
-        .ok_or_else(|| ApiError::not_found("destination"))
-}
-
-/// Returns a destination's status, after pausing or resuming it if `is_paused` is set.
-async fn status(tenant: &Scoped, name: &str, is_paused: Option<bool>) -> ApiResult<Response> {
-    let full_name = full_name(tenant, name)?;
-    if let Some(is_paused) = is_paused {
-        let action = if is_paused { "pause" } else { "resume" };
-        tenant.audit(action, format!("destinations/{name}")).await?;
-    }
-    let status = tenant.delivery(|host| async move {
-        if let Some(is_paused) = is_paused {
-            host.set_paused(&full_name, is_paused).await?;
-        }
-        Ok(host.destination_status(&full_name).await?)
-    });
-    Ok(reply::json(StatusCode::OK, &status.await?))
-}
-
-/// Returns whether a destination is paused, and the size of its backlog.
-#[utoipa::path(
-    get, path = "/tenants/{tenant}/destinations/{name}/status", tag = "destinations", params(("tenant" = String, Path), ("name" = String, Path)),
-    responses((status = OK, description = "The status", body = DestinationStatus)),
-)]
-async fn get_destination_status(
-    tenant: Scoped,
-    Path((_, name)): Path<(String, String)>,
-) -> ApiResult<Response> {
-    status(&tenant, &name, None).await
-}
-
-/// Pauses a destination, for all workers and across restarts. Its events wait in its backlog.
-#[utoipa::path(
-    post, path = "/tenants/{tenant}/destinations/{name}/pause", tag = "destinations", params(("tenant" = String, Path), ("name" = String, Path), DryRun),
-    responses((status = OK, description = "The status", body = DestinationStatus)),
-)]
-async fn pause_destination(
-    tenant: Scoped,
-    Path((_, name)): Path<(String, String)>,
-    call: Call,
-) -> ApiResult<Response> {
-    status(&tenant, &name, (!call.is_dry_run).then_some(true)).await
-}
-
-/// Resumes a destination.
-#[utoipa::path(
-    post, path = "/tenants/{tenant}/destinations/{name}/resume", tag = "destinations", params(("tenant" = String, Path), ("name" = String, Path), DryRun),
-    responses((status = OK, description = "The status", body = DestinationStatus)),
-)]
-async fn resume_destination(
-    tenant: Scoped,
-    Path((_, name)): Path<(String, String)>,
-    call: Call,
-) -> ApiResult<Response> {
-    status(&tenant, &name, (!call.is_dry_run).then_some(false)).await
-}
-
-/// Sends a sample event of the type `hookgate.test` from this gateway, and explains a failure.
-#[utoipa::path(
-    post, path = "/tenants/{tenant}/destinations/{name}/test", tag = "destinations", params(("tenant" = String, Path), ("name" = String, Path), DryRun),
-    responses((status = OK, description = "The result, also of a failed attempt. A dry run sends nothing", body = TestResult)),
-)]
-async fn test_destination(
-    tenant: Scoped,
-    Path((_, name)): Path<(String, String)>,
-    call: Call,
-) -> ApiResult<Response> {
-    let (full_name, config) = (full_name(&tenant, &name)?, tenant.scope.config());
-    if call.is_dry_run {
-        return Ok(reply::json(StatusCode::OK, &TestResult::default()));
-    }
-    tenant.audit("test", format!("destinations/{name}")).await?;
-    let result =
-        tenant.delivery(|host| async move { Ok(host.test_destination(&full_name, config).await?) });
-    Ok(reply::json(StatusCode::OK, &result.await?))
 }

@@ -1,0 +1,137 @@
+//! Reads the query of a request, or its form and uploaded file.
+
+use std::time::Duration;
+
+use axum::body::{Body, Bytes, to_bytes};
+use axum::http::request::Parts;
+use axum::http::{StatusCode, header};
+use multer::{Constraints, Multipart, SizeLimit};
+use tokio::time::timeout;
+
+use crate::client::{Problem, Result};
+use crate::session::check_origin;
+
+/// The maximum size of a form without its file, in bytes.
+const MAX_FORM: usize = 64 << 10;
+
+/// The maximum size of an uploaded file, which is that of a plugin.
+const MAX_FILE: u64 = 64 << 20;
+
+const FORM_TIMEOUT: Duration = Duration::from_secs(10);
+const UPLOAD_TIMEOUT: Duration = Duration::from_mins(2);
+
+/// The fields of a form or a query. Values are trimmed, their lines end with LF, and empty ones are omitted.
+#[derive(Default)]
+pub(crate) struct Fields {
+    pairs: Vec<(String, String)>,
+    /// The name and the content of the uploaded file.
+    pub file: Option<(String, Bytes)>,
+}
+
+fn incomplete() -> Problem {
+    Problem::new(
+        StatusCode::BAD_REQUEST,
+        "the form did not arrive completely",
+    )
+}
+
+impl Fields {
+    /// Reads the query, or the body of a form from this origin.
+    pub async fn read(request: &Parts, body: Body) -> Result<Self> {
+        if request.method.is_safe() {
+            return Ok(Self::parse(
+                request.uri.query().unwrap_or_default().as_bytes(),
+            ));
+        }
+        check_origin(request)?;
+        let text = timeout(FORM_TIMEOUT, to_bytes(body, MAX_FORM))
+            .await
+            .map_err(|_| incomplete())?;
+        let too_large = |_| {
+            Problem::new(
+                StatusCode::PAYLOAD_TOO_LARGE,
+                "a form must have at most 64 KiB",
+            )
+        };
+        Ok(Self::parse(&text.map_err(too_large)?))
+    }
+
+    /// Like [`Self::read`], but a form may have a file.
+    pub async fn read_with_file(request: &Parts, body: Body) -> Result<Self> {
+        let media_type = request.headers.get(header::CONTENT_TYPE);
+        let boundary =
+            media_type.and_then(|value| multer::parse_boundary(value.to_str().ok()?).ok());
+        let Some(boundary) = boundary.filter(|_| !request.method.is_safe()) else {
+            return Self::read(request, body).await;
+        };
+        check_origin(request)?;
+        let limit = SizeLimit::new()
+            .whole_stream(MAX_FILE + MAX_FORM as u64)
+            .per_field(MAX_FORM as u64)
+            .for_field("file", MAX_FILE);
+        let parts = Multipart::with_constraints(
+            body.into_data_stream(),
+            boundary,
+            Constraints::new().size_limit(limit),
+        );
+        match timeout(UPLOAD_TIMEOUT, Self::read_parts(parts)).await {
+            Ok(Ok(fields)) => Ok(fields),
+            Ok(Err(
+                multer::Error::FieldSizeExceeded { .. } | multer::Error::StreamSizeExceeded { .. },
+            )) => Err(Problem::new(
+                StatusCode::PAYLOAD_TOO_LARGE,
+                "a file must have at most 64 MiB",
+            )),
+            Ok(Err(_)) | Err(_) => Err(incomplete()),
+        }
+    }
+
+    async fn read_parts(mut parts: Multipart<'static>) -> multer::Result<Self> {
+        let mut fields = Self::default();
+        while let Some(part) = parts.next_field().await? {
+            let name = part.name().unwrap_or_default().to_owned();
+            match part.file_name().map(str::to_owned) {
+                Some(file_name) => fields.file = Some((file_name, part.bytes().await?)),
+                None => fields.push(name, &String::from_utf8_lossy(&part.bytes().await?)),
+            }
+        }
+        Ok(fields)
+    }
+
+    pub fn parse(text: &[u8]) -> Self {
+        let mut fields = Self::default();
+        for (name, value) in form_urlencoded::parse(text) {
+            fields.push(name.into_owned(), &value);
+        }
+        fields
+    }
+
+    fn push(&mut self, name: String, value: &str) {
+        // A value that was copied from a file may start with a byte order mark.
+        let value = value.trim_matches(|c: char| c.is_whitespace() || c == '\u{feff}');
+        if !value.is_empty() {
+            self.pairs.push((name, value.replace("\r\n", "\n")));
+        }
+    }
+
+    /// Returns the values of a field that may be repeated.
+    pub fn all(&self, name: &str) -> impl Iterator<Item = &str> {
+        let pairs = self.pairs.iter();
+        pairs
+            .filter(move |(key, _)| key == name)
+            .map(|(_, value)| value.as_str())
+    }
+
+    pub fn get(&self, name: &str) -> Option<&str> {
+        let found = self.pairs.iter().rfind(|(key, _)| key == name);
+        found.map(|(_, value)| value.as_str())
+    }
+
+    /// Returns those of the named fields that are set.
+    pub fn select(&self, names: &[&'static str]) -> Vec<(&'static str, &str)> {
+        names
+            .iter()
+            .filter_map(|name| Some((*name, self.get(name)?)))
+            .collect()
+    }
+}

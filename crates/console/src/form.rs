@@ -1,0 +1,283 @@
+//! Describes the inputs of a form, and applies their values to the settings of an object.
+//!
+//! A form changes only the settings whose inputs the visitor has changed, so it keeps whatever else the API has set.
+
+use serde_json::{Map, Value, json};
+
+use crate::client::{Problem, Result};
+use crate::fields::Fields;
+
+pub(crate) enum InputKind {
+    Text,
+    /// A text that is written as a JSON string if it is empty, has a control character, or starts or ends with a blank.
+    Exact,
+    Number,
+    /// A setting that is off by default.
+    Switch,
+    /// One of these values, or the default. `true` and `false` are booleans.
+    Select(&'static [&'static str]),
+    /// Texts that are separated by commas.
+    List,
+    /// Like `List`, but digits are numbers.
+    Statuses,
+    /// Any number of these values.
+    Choices(Vec<String>),
+    /// Lines of the form `Name: value`.
+    Headers,
+    /// Like `Headers`, but the values are secrets and are added to the existing ones.
+    SecretHeaders,
+    Secret(SecretInput),
+    /// A file to upload, which is not a setting.
+    File,
+}
+
+#[derive(Clone, Copy, Default)]
+pub(crate) struct SecretInput {
+    /// Whether the setting is a list of values.
+    pub is_list: bool,
+    pub is_multiline: bool,
+    /// Whether the browser offers to generate a Standard Webhooks secret.
+    pub can_generate: bool,
+}
+
+pub(crate) struct Input {
+    /// The setting's place in the object.
+    pub path: Vec<String>,
+    pub kind: InputKind,
+    pub label: String,
+    pub help: String,
+    pub example: String,
+    pub is_required: bool,
+}
+
+/// A group of inputs. One with a title can be collapsed.
+pub(crate) struct Section {
+    pub title: Option<&'static str>,
+    pub inputs: Vec<Input>,
+}
+
+impl Section {
+    pub fn open(inputs: impl Into<Vec<Input>>) -> Self {
+        Self {
+            title: None,
+            inputs: inputs.into(),
+        }
+    }
+
+    pub fn collapsed(title: &'static str, inputs: impl Into<Vec<Input>>) -> Self {
+        Self {
+            title: Some(title),
+            inputs: inputs.into(),
+        }
+    }
+}
+
+fn plain(value: &Value) -> String {
+    match value {
+        Value::Null => String::new(),
+        Value::String(text) => text.clone(),
+        other => other.to_string(),
+    }
+}
+
+fn headers(text: &str) -> Option<Map<String, Value>> {
+    let lines = text.lines().filter(|line| !line.trim().is_empty());
+    lines
+        .map(|line| {
+            line.split_once(':')
+                .map(|(name, value)| (name.trim().to_owned(), value.trim().into()))
+        })
+        .collect()
+}
+
+/// Sets the value at `path`. `null` removes it, together with the objects that become empty.
+fn set(settings: &mut Value, path: &[String], value: Value) {
+    let Some((key, rest)) = path.split_first() else {
+        *settings = value;
+        return;
+    };
+    set(&mut settings[key], rest, value);
+    if let Value::Object(fields) = settings {
+        fields.retain(|name, field| {
+            name != key || !(field.is_null() || field.as_object().is_some_and(Map::is_empty))
+        });
+    }
+}
+
+impl Input {
+    pub fn new(path: &[&str], label: &str, kind: InputKind) -> Self {
+        Self {
+            path: path.iter().map(ToString::to_string).collect(),
+            kind,
+            label: label.to_owned(),
+            help: String::new(),
+            example: String::new(),
+            is_required: false,
+        }
+    }
+
+    /// Creates the input for the name of a new object.
+    pub fn object_name() -> Self {
+        let help = "Lower-case letters, digits and hyphens. It cannot be changed later.";
+        Self::new(&["name"], "Name", InputKind::Text)
+            .help(help)
+            .required(true)
+    }
+
+    pub fn help(self, help: &str) -> Self {
+        Self {
+            help: help.to_owned(),
+            ..self
+        }
+    }
+
+    pub fn example(self, example: &str) -> Self {
+        Self {
+            example: example.to_owned(),
+            ..self
+        }
+    }
+
+    pub fn required(self, is_required: bool) -> Self {
+        Self {
+            is_required,
+            ..self
+        }
+    }
+
+    /// Returns the name of the field, which is also how the API's errors name the setting.
+    pub fn name(&self) -> String {
+        self.path.join(".")
+    }
+
+    /// Returns the name of the field that decides what becomes of a secret's stored values.
+    pub fn stored_name(&self) -> String {
+        format!("{}:stored", self.name())
+    }
+
+    /// Returns whether an error of the API concerns this setting, or a part of it.
+    pub fn is_concerned_by(&self, field: &str) -> bool {
+        field
+            .strip_prefix(&self.name())
+            .is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[']))
+    }
+
+    pub fn value<'a>(&self, settings: &'a Value) -> &'a Value {
+        self.path.iter().fold(settings, |value, key| &value[key])
+    }
+
+    /// Returns the setting as the input shows it. It has one element, except for `Choices`.
+    pub fn shown(&self, settings: &Value) -> Vec<String> {
+        let value = self.value(settings);
+        let items = || {
+            value
+                .as_array()
+                .into_iter()
+                .flatten()
+                .map(plain)
+                .collect::<Vec<_>>()
+        };
+        let needs_quotes = |text: &str| {
+            text.is_empty()
+                || text.trim() != text
+                || text.starts_with('"')
+                || text.contains(char::is_control)
+        };
+        vec![match self.kind {
+            InputKind::Choices(_) => return items(),
+            InputKind::Exact if value.as_str().is_some_and(needs_quotes) => value.to_string(),
+            InputKind::Text | InputKind::Exact | InputKind::Number | InputKind::Select(_) => {
+                plain(value)
+            }
+            InputKind::List | InputKind::Statuses => items().join(", "),
+            InputKind::Headers => {
+                let all = value.as_object().into_iter().flatten();
+                all.map(|(name, value)| format!("{name}: {}\n", plain(value)))
+                    .collect()
+            }
+            InputKind::Switch if *value == true => "on".into(),
+            InputKind::Switch
+            | InputKind::SecretHeaders
+            | InputKind::Secret(_)
+            | InputKind::File => String::new(),
+        }]
+    }
+
+    fn secret(&self, is_list: bool, stored: &Value, fields: &Fields) -> Value {
+        let new = fields.get(&self.name()).map(Value::from);
+        let kept = match (fields.get(&self.stored_name()), &new) {
+            (Some("all"), _) | (None, None) => usize::MAX,
+            (Some("newest"), _) => 1,
+            _ => 0,
+        };
+        if !is_list {
+            return new
+                .or_else(|| (kept > 0).then(|| stored.clone()))
+                .unwrap_or_default();
+        }
+        let kept = stored.as_array().into_iter().flatten().take(kept).cloned();
+        let all: Vec<_> = new.into_iter().chain(kept).collect();
+        if all.is_empty() {
+            Value::Null
+        } else {
+            all.into()
+        }
+    }
+
+    /// Returns the setting's new value, or `null` to remove it.
+    fn parse(&self, settings: &Value, fields: &Fields) -> Result<Value> {
+        let (name, current) = (self.name(), self.value(settings));
+        let text = fields.get(&name).unwrap_or_default();
+        let items = text
+            .split(',')
+            .map(str::trim)
+            .filter(|item| !item.is_empty());
+        let invalid = |message| Problem::invalid(&name, message);
+        let headers = || {
+            headers(text)
+                .ok_or_else(|| invalid("write each header on a line of its own, as `Name: value`"))
+        };
+        Ok(match self.kind {
+            InputKind::Secret(secret) => self.secret(secret.is_list, current, fields),
+            InputKind::Choices(_) => fields.all(&name).collect(),
+            _ if self.shown(settings).concat().trim() == text => current.clone(),
+            _ if text.is_empty() => Value::Null,
+            InputKind::Exact => serde_json::from_str::<String>(text)
+                .unwrap_or_else(|_| text.into())
+                .into(),
+            InputKind::Select(_) if matches!(text, "true" | "false") => (text == "true").into(),
+            InputKind::Text | InputKind::Select(_) | InputKind::File => text.into(),
+            InputKind::Number => text
+                .parse::<u32>()
+                .map_err(|_| invalid("the value must be a whole number"))?
+                .into(),
+            InputKind::Switch => true.into(),
+            InputKind::List => items.collect(),
+            InputKind::Statuses => items
+                .map(|item| {
+                    item.parse::<u32>()
+                        .map_or_else(|_| json!(item), Value::from)
+                })
+                .collect(),
+            InputKind::Headers => headers()?.into(),
+            InputKind::SecretHeaders => {
+                let (mut all, new) = (current.as_object().cloned().unwrap_or_default(), headers()?);
+                all.retain(|name, _| !new.keys().any(|other| other.eq_ignore_ascii_case(name)));
+                all.into_iter().chain(new).collect()
+            }
+        })
+    }
+}
+
+/// Returns `settings` with the changes that a submitted form makes.
+pub(crate) fn apply(sections: &[Section], settings: &Value, fields: &Fields) -> Result<Value> {
+    let mut settings = settings.clone();
+    for input in sections.iter().flat_map(|section| &section.inputs) {
+        let value = input.parse(&settings, fields)?;
+        set(&mut settings, &input.path, value);
+    }
+    Ok(settings)
+}
+
+#[cfg(test)]
+mod tests;

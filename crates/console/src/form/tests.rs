@@ -1,0 +1,112 @@
+//! Tests how submitted values change an object's settings.
+
+use super::*;
+
+fn submit(inputs: impl Into<Vec<Input>>, settings: &Value, form: &str) -> Result<Value> {
+    apply(
+        &[Section::open(inputs)],
+        settings,
+        &Fields::parse(form.as_bytes()),
+    )
+}
+
+fn input(path: &str, kind: InputKind) -> Input {
+    Input::new(&path.split('.').collect::<Vec<_>>(), "", kind)
+}
+
+fn inputs() -> Vec<Input> {
+    vec![
+        input("options.prefix", InputKind::Exact),
+        input("options.signed", InputKind::Exact),
+        input("options.empty", InputKind::Exact),
+        input("search", InputKind::List),
+        input("statuses", InputKind::Statuses),
+        input("headers", InputKind::Headers),
+        input("rate", InputKind::Number),
+        input("is_on", InputKind::Switch),
+        input("bodies", InputKind::Select(&["true", "false"])),
+    ]
+}
+
+#[test]
+fn submitting_a_form_as_it_is_shown_changes_nothing() {
+    let settings = json!({
+        "options": { "prefix": "HMAC ", "signed": "{id}\n{body}", "empty": "", "other": "x" },
+        "search": ["/a,b", "/c"], "statuses": [409, "5xx"], "headers": { "a": "1", "b": "x: y" },
+        "rate": 5, "is_on": false, "bodies": false, "without_input": [],
+    });
+    let pairs = inputs().into_iter().map(|input| {
+        (
+            input.name(),
+            input.shown(&settings).concat().replace('\n', "\r\n"),
+        )
+    });
+    let form = form_urlencoded::Serializer::new(String::new())
+        .extend_pairs(pairs)
+        .finish();
+    assert_eq!(submit(inputs(), &settings, &form).unwrap(), settings);
+}
+
+#[test]
+fn values_are_read_as_people_paste_them_and_empty_ones_remove_their_setting() {
+    let form = "options.prefix=%EF%BB%BF+v1%3D+&options.signed=\"a\\n\"&statuses=409,+4xx,&headers=A:1%0D%0A%0D%0A+B+:+2&rate=+7&is_on=on&bodies=false";
+    let settings = submit(inputs(), &json!({}), form).unwrap();
+    assert_eq!(
+        settings,
+        json!({ "options": { "prefix": "v1=", "signed": "a\n" }, "statuses": [409, "4xx"], "headers": { "A": "1", "B": "2" }, "rate": 7, "is_on": true, "bodies": false })
+    );
+    assert_eq!(submit(inputs(), &settings, "").unwrap(), json!({}));
+    for (form, field) in [("rate=1.5", "rate"), ("headers=token", "headers")] {
+        assert_eq!(
+            submit(inputs(), &settings, form).unwrap_err().errors[0].field,
+            field
+        );
+    }
+}
+
+#[test]
+fn a_stored_secret_is_kept_unless_it_is_replaced_or_removed() {
+    let (first, second) = (json!({ "stored": "1" }), json!({ "stored": "2" }));
+    let list = || {
+        [input(
+            "s",
+            InputKind::Secret(SecretInput {
+                is_list: true,
+                ..SecretInput::default()
+            }),
+        )]
+    };
+    for (form, expected) in [
+        ("", json!([first, second])),
+        ("s=new", json!(["new"])),
+        ("s=new&s:stored=all", json!(["new", first, second])),
+        ("s:stored=newest", json!([first])),
+        ("s:stored=none", Value::Null),
+    ] {
+        assert_eq!(
+            submit(list(), &json!({ "s": [first, second] }), form).unwrap()["s"],
+            expected,
+            "{form}"
+        );
+    }
+
+    let headers = || {
+        [
+            input("h.a", InputKind::Secret(SecretInput::default())),
+            input("h", InputKind::SecretHeaders),
+        ]
+    };
+    for (form, expected) in [
+        ("", json!({ "a": first })),
+        ("h=b:new", json!({ "a": first, "b": "new" })),
+        ("h=A:new", json!({ "A": "new" })),
+        ("h.a=new", json!({ "a": "new" })),
+        ("h.a:stored=none", Value::Null),
+    ] {
+        assert_eq!(
+            submit(headers(), &json!({ "h": { "a": first } }), form).unwrap()["h"],
+            expected,
+            "{form}"
+        );
+    }
+}

@@ -1,0 +1,233 @@
+//! Adds, changes and deletes a tenant's sources, destinations and routes. Each kind describes its own inputs.
+
+use std::sync::Arc;
+
+use axum::http::{Method, StatusCode};
+use hookgate_control::Finding;
+use maud::{Markup, html};
+use serde::de::{DeserializeOwned, IgnoredAny};
+use serde_json::{Value, json};
+
+use crate::client::{ApiCall, Problem, Result};
+use crate::form::{self, Input, Section};
+use crate::model::TenantObject;
+use crate::view::components::{action_button, confirmation};
+use crate::view::form::{Form, finding};
+use crate::view::layout::{Page, Reply};
+use crate::visit::{Visit, segment};
+
+/// The form of one kind of object.
+pub(crate) trait ObjectForm: 'static {
+    /// The name of one object. The API's collection and the console's section have an `s` appended.
+    const NOUN: &str;
+    /// The consequence of deleting an object.
+    const ON_DELETION: &str;
+    /// Whether each object has a page besides its form.
+    const HAS_PAGE: bool = true;
+
+    /// Fills in the inputs, and the initial settings of a new object.
+    fn describe(visit: &Visit, draft: &mut Draft) -> impl Future<Output = Result<()>> + Send;
+
+    /// Checks the submitted settings, and removes any that exist only in the form.
+    fn finish(_settings: &mut Value) -> Result<()> {
+        Ok(())
+    }
+}
+
+/// An object that is being added or changed.
+#[derive(Default)]
+pub(crate) struct Draft {
+    pub settings: Value,
+    /// The entity tag of an existing object.
+    etag: Option<String>,
+    /// The suggested name of a new object.
+    pub name: String,
+    pub sections: Vec<Section>,
+    /// An explanation above the form.
+    pub introduction: Markup,
+}
+
+impl Draft {
+    pub fn is_new(&self) -> bool {
+        self.etag.is_none()
+    }
+}
+
+fn path<F: ObjectForm>(name: &str) -> String {
+    format!("/{}s/{}", F::NOUN, segment(name))
+}
+
+/// Returns the page that shows an object, or the list if `name` is empty.
+fn page_url<F: ObjectForm>(visit: &Visit, name: &str) -> String {
+    match F::HAS_PAGE && !name.is_empty() {
+        true => visit.link(&path::<F>(name)),
+        false => visit.link(&format!("/{}s", F::NOUN)),
+    }
+}
+
+async fn load<F: ObjectForm>(visit: &Visit) -> Result<Draft> {
+    visit.require(visit.can_act())?;
+    let mut draft = Draft {
+        settings: json!({}),
+        ..Draft::default()
+    };
+    if visit.object.is_empty() {
+        visit.get::<IgnoredAny>("").await?;
+    } else {
+        let read =
+            visit.send::<TenantObject<Value>>(ApiCall::new(Method::GET, &path::<F>(&visit.object)));
+        let (object, etag) = read.await?;
+        (draft.settings, draft.etag) = (object.settings, Some(etag));
+    }
+    F::describe(visit, &mut draft).await?;
+    Ok(draft)
+}
+
+fn page<F: ObjectForm>(
+    visit: &Visit,
+    mut draft: Draft,
+    problem: Option<&Problem>,
+) -> Result<Reply> {
+    let (noun, is_new) = (F::NOUN, draft.is_new());
+    let mut hidden = visit.fields.select(&["provider"]);
+    // A form that is shown again keeps the tag of the object that the visitor first saw.
+    let etag = visit.fields.get("etag").or(draft.etag.as_deref());
+    hidden.extend(etag.map(|etag| ("etag", etag)));
+    if is_new {
+        draft.settings["name"] = draft.name.as_str().into();
+        draft
+            .sections
+            .insert(0, Section::open([Input::object_name()]));
+    }
+    let (title, button) = match is_new {
+        true => (format!("Add a {noun}"), format!("Add the {noun}")),
+        false => (format!("Edit the {noun} {}", visit.object), "Save".into()),
+    };
+    let form = Form {
+        settings: &draft.settings,
+        hidden,
+        back: Some(page_url::<F>(visit, &visit.object)),
+        ..Form::new(
+            &draft.sections,
+            &button,
+            problem.map(|problem| (&visit.fields, problem)),
+        )
+    };
+    let url = visit.link(&format!("{}/edit", path::<F>(&visit.object)));
+    let delete = action_button(
+        &url,
+        "delete",
+        &format!("Delete the {noun}"),
+        "danger",
+        &[("etag", etag.unwrap_or_default())],
+    );
+    Page::new(title, html! { (draft.introduction) (form) })
+        .with_actions(html! { @if !is_new { (confirmation("Delete", F::ON_DELETION, delete)) } })
+        .with_problem(problem)
+        .into()
+}
+
+pub(crate) async fn show<F: ObjectForm>(visit: Arc<Visit>) -> Result<Reply> {
+    page::<F>(&visit, load::<F>(&visit).await?, None)
+}
+
+/// Creates an object under the submitted name, in the collection at `target`. Returns its name and the API's response.
+pub(super) async fn create<T: DeserializeOwned>(
+    visit: &Visit,
+    target: &str,
+    settings: &Value,
+) -> Result<(String, T)> {
+    let name = visit
+        .fields
+        .get("name")
+        .ok_or_else(|| Problem::invalid("name", "enter a name"))?
+        .to_lowercase();
+    let call = ApiCall::new(Method::PUT, &format!("{target}/{}", segment(&name)));
+    match visit.send(call.with_json(settings).expecting(None)).await {
+        Ok((object, _)) => Ok((name, object)),
+        Err(problem) => Err(match problem.status() {
+            StatusCode::PRECONDITION_FAILED => Problem::invalid("name", "this name is in use"),
+            StatusCode::BAD_REQUEST => {
+                Problem::invalid("name", "use at most 63 letters, digits and hyphens")
+            }
+            _ => problem,
+        }),
+    }
+}
+
+/// Sends a request that succeeds only if nobody has changed the object since its form was shown.
+pub(super) async fn change<T: DeserializeOwned>(
+    visit: &Visit,
+    call: ApiCall,
+    noun: &str,
+    etag: &str,
+) -> Result<T> {
+    match visit.send(call.expecting(Some(etag))).await {
+        Ok((object, _)) => Ok(object),
+        Err(problem) if problem.status() == StatusCode::PRECONDITION_FAILED => {
+            let message = format!("somebody else has changed this {noun}, so nothing was saved");
+            Err(Problem::new(problem.status(), &message)
+                .with_hint("open its page again to see the current settings"))
+        }
+        Err(problem) => Err(problem),
+    }
+}
+
+async fn change_object<F: ObjectForm, T: DeserializeOwned>(
+    visit: &Visit,
+    call: ApiCall,
+) -> Result<T> {
+    change(
+        visit,
+        call,
+        F::NOUN,
+        visit.fields.get("etag").unwrap_or_default(),
+    )
+    .await
+}
+
+async fn save<F: ObjectForm>(visit: &Visit, draft: &Draft) -> Result<TenantObject<IgnoredAny>> {
+    let mut settings = form::apply(&draft.sections, &draft.settings, &visit.fields)?;
+    F::finish(&mut settings)?;
+    match draft.is_new() {
+        true => Ok(create(visit, &format!("/{}s", F::NOUN), &settings).await?.1),
+        false => {
+            change_object::<F, _>(
+                visit,
+                ApiCall::new(Method::PUT, &path::<F>(&visit.object)).with_json(&settings),
+            )
+            .await
+        }
+    }
+}
+
+/// Leads to the page at `url`, after showing the warnings about a change that has been saved.
+pub(super) fn saved(url: String, warnings: &[Finding]) -> Result<Reply> {
+    if warnings.is_empty() {
+        return Ok(Reply::Redirect(url));
+    }
+    let body = html! { @for warning in warnings { (finding("warn", warning)) } a.button.primary href=(url) { "Continue" } };
+    Page::new("Saved, with warnings", body).into()
+}
+
+pub(crate) async fn submit<F: ObjectForm>(visit: Arc<Visit>) -> Result<Reply> {
+    if visit.fields.get("action") == Some("delete") {
+        change_object::<F, IgnoredAny>(
+            &visit,
+            ApiCall::new(Method::DELETE, &path::<F>(&visit.object)),
+        )
+        .await?;
+        return Ok(Reply::Redirect(page_url::<F>(&visit, "")));
+    }
+    let draft = load::<F>(&visit).await?;
+    match save::<F>(&visit, &draft).await {
+        Ok(mut object) => {
+            // Every new destination has this warning, and its page says so too.
+            object
+                .warnings
+                .retain(|warning| !warning.message.starts_with("no route uses"));
+            saved(page_url::<F>(&visit, &object.name), &object.warnings)
+        }
+        Err(problem) => page::<F>(&visit, draft, Some(&problem)),
+    }
+}

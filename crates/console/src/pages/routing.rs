@@ -1,0 +1,111 @@
+//! Lists a tenant's routes, and describes their form.
+
+use std::sync::Arc;
+
+use maud::{Markup, html};
+use serde_json::{Value, json};
+
+use super::editor::{Draft, ObjectForm};
+use super::setup;
+use crate::client::{Problem, Result};
+use crate::form::{Input, InputKind, Section};
+use crate::model::{Backlog, List, TenantObject};
+use crate::view::components::{empty, table};
+use crate::view::layout::{Page, Reply};
+use crate::visit::{Visit, segment};
+
+fn row(visit: &Visit, route: &TenantObject, can_edit: bool) -> Markup {
+    let pattern = |pattern: &Option<String>| html! { @if let Some(pattern) = pattern { code { bdi { (pattern) } } } @else { span.muted { "Any" } } };
+    html! {
+        tr {
+            td { @if can_edit { a href=(visit.link(&format!("/routes/{}/edit", segment(&route.name)))) { (route.name) } } @else { (route.name) } }
+            td data-label="Source" { (pattern(&route.settings.source)) }
+            td data-label="Type" { (pattern(&route.settings.kind)) }
+            td.wide data-label="To" { @if route.settings.to.is_empty() { span.badge.warn { "Dropped" } } @else { bdi { (route.settings.to.join(", ")) } } }
+        }
+    }
+}
+
+pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
+    let routes: List<TenantObject> = visit.get("/routes").await?;
+    let (can_edit, steps) = (visit.can_edit().await, setup::steps(&visit).await);
+    let body = html! {
+        (steps.unwrap_or_default())
+        div.card.flush {
+            @if routes.items.is_empty() {
+                (empty("There are no routes yet", "A route sends the events that match it to destinations. Add one before the first event arrives."))
+            } @else {
+                (table(&["Name", "Source", "Event type", "Destinations"], html! { @for route in &routes.items { (row(&visit, route, can_edit)) } }))
+            }
+        }
+        p.muted { "An event goes to the destinations of all routes that match it, including the operator's routes for all tenants. If none matches, its key is parked." }
+    };
+    Page::new("Routes", body)
+        .with_actions(setup::add_button(&visit, "route", can_edit))
+        .into()
+}
+
+pub(crate) struct RouteForm;
+
+/// Returns the tenant's destinations, and for an admin also the global ones.
+async fn destinations(visit: &Visit) -> Result<Vec<String>> {
+    let own: List<TenantObject> = visit.get("/destinations").await?;
+    let mut names: Vec<_> = own
+        .items
+        .into_iter()
+        .map(|destination| destination.name)
+        .collect();
+    if visit.is_admin()
+        && let Ok(all) = visit.client.get::<List<Backlog>>("/backlogs").await
+    {
+        names.extend(
+            all.items
+                .into_iter()
+                .filter(|backlog| backlog.tenant.is_none())
+                .map(|backlog| backlog.name),
+        );
+    }
+    Ok(names)
+}
+
+impl ObjectForm for RouteForm {
+    const NOUN: &str = "route";
+    const ON_DELETION: &str = "Events that no other route matches will be parked.";
+    const HAS_PAGE: bool = false;
+
+    async fn describe(visit: &Visit, draft: &mut Draft) -> Result<()> {
+        let mut names = destinations(visit).await?;
+        if draft.is_new() && names.len() == 1 {
+            draft.settings["to"] = json!(names);
+        }
+        let chosen = draft.settings["to"].as_array().into_iter().flatten();
+        names.extend(chosen.filter_map(Value::as_str).map(str::to_owned));
+        names.sort_unstable();
+        names.dedup();
+        let help = if names.is_empty() {
+            "There are none yet. Add a destination first."
+        } else {
+            ""
+        };
+        draft.settings["drop"] = (draft.settings["to"] == json!([])).into();
+        draft.sections = vec![Section::open([
+            Input::new(&["source"], "Source", InputKind::Text).help("The name of a source, in which * matches any text. Leave it empty for all sources."),
+            Input::new(&["type"], "Event type", InputKind::Text).example("stripe.invoice.*").help("It starts with the provider's name. Leave it empty for all types."),
+            Input::new(&["to"], "Destinations", InputKind::Choices(names)).help(help),
+            Input::new(&["drop"], "Drop the events instead", InputKind::Switch).help("They are delivered only if another route matches them."),
+        ])];
+        Ok(())
+    }
+
+    /// An empty list drops events, so it must be chosen on purpose.
+    fn finish(settings: &mut Value) -> Result<()> {
+        let drops = settings
+            .as_object_mut()
+            .and_then(|fields| fields.remove("drop"))
+            == Some(true.into());
+        let is_empty = settings["to"] == json!([]);
+        (drops == is_empty).then_some(()).ok_or_else(|| {
+            Problem::invalid("to", "choose either destinations or to drop the events")
+        })
+    }
+}

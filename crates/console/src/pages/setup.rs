@@ -1,0 +1,69 @@
+//! Leads through the steps that a new tenant needs before its first event.
+
+use maud::{Markup, html};
+use serde::de::IgnoredAny;
+
+use crate::model::{List, TenantObject};
+use crate::visit::Visit;
+
+/// A source is last, because an event that no route matches is parked.
+const STEPS: [(&str, &str); 3] = [
+    (
+        "destination",
+        "The URL of the application that receives the events",
+    ),
+    ("route", "Which events go to that destination"),
+    ("source", "The URL that a provider sends its webhooks to"),
+];
+
+pub(super) fn add_button(visit: &Visit, noun: &str, can_edit: bool) -> Markup {
+    html! { @if can_edit { a.button.primary href=(visit.link(&format!("/new-{noun}"))) { "Add a " (noun) } } }
+}
+
+async fn has_any(visit: &Visit, noun: &str) -> Option<bool> {
+    let all: List<IgnoredAny> = visit.get(&format!("/{noun}s")).await.ok()?;
+    Some(!all.items.is_empty())
+}
+
+/// Returns the list of steps, or else a notice if no route uses the destination that the visit is about.
+pub(super) async fn after_destination(visit: &Visit) -> Option<Markup> {
+    let tenant = visit.tenant.as_deref()?;
+    if let Some(steps) = steps(visit).await {
+        return Some(steps);
+    }
+    let routes: List<TenantObject> = visit.get("/routes").await.ok()?;
+    let names = [visit.object.clone(), format!("{tenant}/{}", visit.object)];
+    let is_used = routes
+        .items
+        .iter()
+        .flat_map(|route| &route.settings.to)
+        .any(|name| names.contains(name));
+    (!is_used).then(|| html! {
+        div.notice.warn { p { strong { "No route uses this destination." } " " a href=(visit.link("/routes")) { "Go to the routes" } } }
+    })
+}
+
+/// Returns the list of steps, until the tenant has a source.
+pub(super) async fn steps(visit: &Visit) -> Option<Markup> {
+    if visit.tenant.is_none() || has_any(visit, "source").await? || !visit.can_edit().await {
+        return None;
+    }
+    let done = [
+        has_any(visit, "destination").await?,
+        has_any(visit, "route").await?,
+        false,
+    ];
+    Some(html! {
+        section.card.steps {
+            h2 { "Get started" }
+            ol {
+                @for ((noun, meaning), is_done) in STEPS.iter().zip(done) {
+                    li.done[is_done] {
+                        @if is_done { strong { "A " (noun) " exists" } } @else { a href=(visit.link(&format!("/new-{noun}"))) { "Add a " (noun) } }
+                        p.muted { (meaning) }
+                    }
+                }
+            }
+        }
+    })
+}

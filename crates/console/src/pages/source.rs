@@ -1,0 +1,98 @@
+//! Shows one source: the URL for its provider, its secrets, and its latest deliveries as they arrive.
+
+use std::sync::Arc;
+
+use maud::{Markup, html};
+
+use super::source_form::{label, provider, provider_notes};
+use super::{events, rejections};
+use crate::client::Result;
+use crate::model::{Event, List, Rejection, SecretValue, SourceSettings, TenantObject};
+use crate::view::components::empty;
+use crate::view::format::time;
+use crate::view::layout::{Page, Reply};
+use crate::visit::{Visit, segment, with_query};
+
+fn secret_state(values: &[SecretValue]) -> Markup {
+    html! {
+        @if values.is_empty() { "Not set" }
+        @for value in values {
+            div { @match (&value.reference, value.expires_at) {
+                (Some(reference), _) => { "Read from " code { (reference) } },
+                (None, Some(end)) => { "A previous value is accepted until " (time(end)) " UTC" },
+                (None, None) => "Stored",
+            } }
+        }
+    }
+}
+
+/// Shows the latest events, and the rejections since then.
+async fn deliveries(visit: &Visit) -> Result<Markup> {
+    let query = [("source", visit.object.as_str()), ("limit", "5")];
+    let accepted: List<Event> = visit.get(&with_query("/events", &query)).await?;
+    let mut rejected: List<Rejection> = visit.get(&with_query("/rejections", &query)).await?;
+    let latest = accepted.items.first().map(|event| event.received_at);
+    rejected
+        .items
+        .retain(|rejection| Some(rejection.received_at) > latest);
+    Ok(html! {
+        @if !rejected.items.is_empty() { h2 { "Rejected deliveries" } div.card.flush { (rejections::rows(visit, &rejected.items)) } }
+        @if !accepted.items.is_empty() {
+            h2 { "Latest events" } div.card.flush { (events::rows(visit, &accepted.items)) }
+        } @else if rejected.items.is_empty() {
+            div.card.flush { (empty("Waiting for the first delivery", "Enter the URL at the provider, and send a test event from there. It appears here within seconds.")) }
+        }
+    })
+}
+
+pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
+    let path = format!("/sources/{}", segment(&visit.object));
+    let source: TenantObject<SourceSettings> = visit.get(&path).await?;
+    let (provider, deliveries) = (
+        provider(&visit, &source.settings.plugin).await,
+        deliveries(&visit).await,
+    );
+    let (url, can_edit) = (
+        visit.link(&path),
+        visit.can_act() && source.managed_by == "api",
+    );
+    let body = html! {
+        div.columns {
+            section.card {
+                h2 { "URL for the provider" }
+                div.row { code #source-url .selectable { (source.url.as_deref().unwrap_or_default()) } button.button type="button" data-copy="source-url" { "Copy" } }
+                @match &provider { Ok(provider) => div.muted { (provider_notes(provider)) }, Err(problem) => (problem) }
+            }
+            dl.card.facts {
+                div.whole { dt { "Provider" } dd { bdi { (source.settings.plugin) } } }
+                @for secret in provider.iter().flat_map(|provider| &provider.secrets) {
+                    @let values = source.settings.secrets.get(&secret.name).map_or(&[][..], Vec::as_slice);
+                    div.whole {
+                        dt { (label(&secret.name)) }
+                        dd.row {
+                            div { (secret_state(values)) }
+                            @if can_edit {
+                                a.button href=(with_query(&format!("{url}/rotate"), &[("secret", &secret.name)])) { @if values.is_empty() { "Set…" } @else { "Rotate…" } }
+                            }
+                        }
+                    }
+                }
+            }
+        }
+        div data-refresh=[deliveries.is_ok().then_some(2)] { @match &deliveries { Ok(markup) => (markup), Err(problem) => (problem) } }
+    };
+    let actions = html! {
+        a.button href=(with_query(&visit.link("/events"), &[("source", &source.name)])) { "Events" }
+        @if can_edit { a.button href={ (url) "/edit" } { "Edit" } }
+    };
+    Page::new(
+        format!(
+            "{}/{}",
+            visit.tenant.as_deref().unwrap_or_default(),
+            source.name
+        ),
+        body,
+    )
+    .with_actions(actions)
+    .into()
+}

@@ -1,0 +1,270 @@
+//! Lets a visitor choose a provider, builds a source's form from that provider's manifest, and rotates a source's secrets.
+
+use std::sync::Arc;
+
+use axum::http::Method;
+use maud::{Markup, html};
+use serde::de::IgnoredAny;
+use serde_json::json;
+
+use super::editor::{self, Draft, ObjectForm};
+use crate::client::{ApiCall, Problem, Result};
+use crate::form::{Input, InputKind, SecretInput, Section};
+use crate::model::{List, Provider, ProviderField, SourceSettings, TenantObject};
+use crate::view::components::{empty, field};
+use crate::view::form::Form;
+use crate::view::format::sentence;
+use crate::view::layout::{Page, Reply};
+use crate::visit::{Visit, segment, with_query};
+
+/// The providers that are configured entirely through their options.
+const GENERIC: [&str; 5] = ["standard-webhooks", "hmac", "signature", "token", "jwt"];
+
+pub(super) async fn provider(visit: &Visit, name: &str) -> Result<Provider> {
+    visit
+        .client
+        .get(&format!("/providers/{}", segment(name)))
+        .await
+}
+
+/// Shows the remarks in a provider's manifest, and links to its documentation.
+pub(super) fn provider_notes(provider: &Provider) -> Markup {
+    html! {
+        @for note in &provider.notes { p { (sentence(note)) } }
+        @if provider.documentation.starts_with("https://") {
+            p { a href=(provider.documentation) target="_blank" rel="noreferrer" { "Documentation of " (provider.name) } }
+        }
+    }
+}
+
+/// Lists the providers, or shows the form for the one that has been chosen.
+pub(crate) async fn choose(visit: Arc<Visit>) -> Result<Reply> {
+    if visit.fields.get("provider").is_some() {
+        return editor::show::<SourceForm>(visit).await;
+    }
+    visit.require(visit.can_act())?;
+    visit.get::<IgnoredAny>("").await?;
+    let letters = |text: &str| {
+        text.to_lowercase()
+            .replace(|c: char| !c.is_alphanumeric(), "")
+    };
+    let wanted = letters(visit.fields.get("search").unwrap_or_default());
+    let all: List<Provider> = visit.client.get("/providers").await?;
+    let names = || all.items.iter().map(|provider| provider.name.as_str());
+    let found: Vec<_> = names()
+        .filter(|name| letters(name).contains(&wanted))
+        .collect();
+    let generic: Vec<_> = GENERIC
+        .into_iter()
+        .filter(|name| names().any(|other| other == *name))
+        .collect();
+    let links = |names: &[&str]| {
+        html! {
+            ul.providers { @for name in names { li { a href=(with_query(&visit.link("/new-source"), &[("provider", name)])) { (name) } } } }
+        }
+    };
+    let body = html! {
+        form.filters role="search" { (field(&visit, "search", "Provider", "stripe")) div.actions { button.button.primary { "Search" } } }
+        section.card {
+            h2 { "Which provider sends the webhooks?" }
+            @if found.is_empty() { (empty("No provider matches", "Choose the scheme that it signs with below, or ask an operator to upload a plugin.")) } @else { (links(&found)) }
+        }
+        section.card { h2 { "For a provider that is not listed" } (links(&generic)) }
+    };
+    Page::new("Add a source", body).into()
+}
+
+/// Turns a name such as `public_key` into a label.
+pub(super) fn label(name: &str) -> String {
+    sentence(&name.replace('_', " "))
+        .trim_end_matches('.')
+        .to_owned()
+}
+
+fn secret_input(path: &[&str], secret: &ProviderField) -> Input {
+    let is_multiline = secret.kind.as_deref() == Some("public-key");
+    let kind = InputKind::Secret(SecretInput {
+        is_list: true,
+        is_multiline,
+        can_generate: false,
+    });
+    Input::new(path, &label(&secret.name), kind)
+        .help(&secret.description)
+        .required(secret.required)
+}
+
+fn option_input(option: &ProviderField) -> Input {
+    Input::new(
+        &["options", &option.name],
+        &label(&option.name),
+        InputKind::Exact,
+    )
+    .help(&option.description)
+    .example(option.default.as_deref().unwrap_or_default())
+    .required(option.required)
+}
+
+fn needed_inputs(provider: &Provider, is_new: bool) -> Vec<Input> {
+    // An existing source's secrets are rotated instead.
+    let secrets = provider.secrets.iter().filter(|_| is_new);
+    let mut inputs: Vec<_> = secrets
+        .map(|secret| secret_input(&["secrets", &secret.name], secret))
+        .collect();
+    inputs.extend(
+        provider
+            .options
+            .iter()
+            .filter(|option| option.required)
+            .map(option_input),
+    );
+    if provider.needs_public_url {
+        let help = "The provider signs this URL, so enter it exactly as you register it there. It ends with /in/TENANT/SOURCE, unless a proxy changes the path.";
+        inputs.push(
+            Input::new(&["public_url"], "Public URL", InputKind::Text)
+                .help(help)
+                .required(true),
+        );
+    }
+    if !provider.key_hosts.is_empty() {
+        let help = format!(
+            "The gateway may fetch the provider's keys only from these hosts. The provider allows {}.",
+            provider.key_hosts.join(", ")
+        );
+        inputs.push(Input::new(&["key_hosts"], "Key hosts", InputKind::List).help(&help));
+    }
+    if provider.has_signed_handshake {
+        let help = "The provider may verify the URL with a challenge, whose response is signed with the secret.";
+        inputs.push(
+            Input::new(
+                &["sign_challenges"],
+                "Respond to signed handshakes",
+                InputKind::Switch,
+            )
+            .help(help),
+        );
+    }
+    inputs
+}
+
+fn handling() -> Section {
+    Section::collapsed(
+        "Order and history",
+        [
+            Input::new(
+                &["ordering"],
+                "Events stay in order by",
+                InputKind::Select(&["key", "source", "none"]),
+            ),
+            Input::new(&["max_age"], "Maximum age of a signature", InputKind::Text).example("300s"),
+            Input::new(
+                &["store_bodies"],
+                "Store headers and bodies",
+                InputKind::Select(&["true", "false"]),
+            )
+            .help("Without them, events cannot be replayed."),
+            Input::new(&["search"], "Searchable fields", InputKind::List)
+                .example("/customer, /order/id")
+                .help("JSON pointers, separated by commas."),
+        ],
+    )
+}
+
+pub(crate) struct SourceForm;
+
+impl ObjectForm for SourceForm {
+    const NOUN: &str = "source";
+    const ON_DELETION: &str =
+        "The provider's deliveries to this URL will get 404, and the secrets cannot be restored.";
+
+    async fn describe(visit: &Visit, draft: &mut Draft) -> Result<()> {
+        let name = draft.settings["plugin"]
+            .as_str()
+            .or(visit.fields.get("provider"));
+        let provider = match provider(visit, name.unwrap_or_default()).await {
+            // A source whose plugin has been removed can still be deleted.
+            Err(problem) if problem.status == 404 && !draft.is_new() => return Ok(()),
+            result => result?,
+        };
+        if draft.is_new() {
+            // Of several hosts, some belong to the provider's test environment.
+            let hosts = Some(&provider.key_hosts)
+                .filter(|hosts| matches!(&hosts[..], [only] if only != "*"));
+            draft.settings = json!({ "plugin": provider.name, "key_hosts": hosts });
+            draft.name.clone_from(&provider.name);
+        }
+        draft.introduction = html! { div.introduction { p { "Provider: " strong { (provider.name) } } (provider_notes(&provider)) } };
+        let optional: Vec<_> = provider
+            .options
+            .iter()
+            .filter(|option| !option.required)
+            .map(option_input)
+            .collect();
+        draft.sections = vec![
+            Section::open(needed_inputs(&provider, draft.is_new())),
+            Section::collapsed("More options of the provider", optional),
+            handling(),
+        ];
+        Ok(())
+    }
+}
+
+fn source_path(visit: &Visit) -> String {
+    format!("/sources/{}", segment(&visit.object))
+}
+
+async fn rotation_page(visit: &Visit, problem: Option<&Problem>) -> Result<Reply> {
+    visit.require(visit.can_act())?;
+    let source: TenantObject<SourceSettings> = visit.get(&source_path(visit)).await?;
+    let secrets = provider(visit, &source.settings.plugin).await?.secrets;
+    let secret = secrets
+        .iter()
+        .find(|secret| visit.fields.get("secret") == Some(&secret.name));
+    let secret = secret.ok_or_else(|| Problem::not_found("secret"))?;
+    let overlap = Input::new(&["overlap"], "Accept the previous values for", InputKind::Text)
+        .help("The provider may still sign with a previous value, also in retries. Enter 0s if that value has leaked.");
+    let value = Input {
+        label: "New value".into(),
+        ..secret_input(&["value"], secret)
+    };
+    let sections = [Section::open([
+        value.required(true),
+        overlap.required(true),
+    ])];
+    let form = Form {
+        settings: &json!({ "overlap": "24h" }),
+        hidden: vec![("secret", &secret.name)],
+        back: Some(visit.link(&source_path(visit))),
+        ..Form::new(
+            &sections,
+            "Rotate",
+            problem.map(|problem| (&visit.fields, problem)),
+        )
+    };
+    let title = format!(
+        "Rotate the {} of {}",
+        label(&secret.name).to_lowercase(),
+        source.name
+    );
+    Page::new(title, html! { (form) })
+        .with_problem(problem)
+        .into()
+}
+
+pub(crate) async fn show_rotation(visit: Arc<Visit>) -> Result<Reply> {
+    rotation_page(&visit, None).await
+}
+
+pub(crate) async fn rotate(visit: Arc<Visit>) -> Result<Reply> {
+    let (path, field) = (source_path(&visit), |name| {
+        visit.fields.get(name).unwrap_or_default()
+    });
+    let call = ApiCall::new(
+        Method::PUT,
+        &format!("{path}/secrets/{}", segment(field("secret"))),
+    );
+    let call = call.with_json(&json!({ "value": field("value"), "overlap": field("overlap") }));
+    match visit.send::<TenantObject>(call).await {
+        Ok((source, _)) => editor::saved(visit.link(&path), &source.warnings),
+        Err(problem) => rotation_page(&visit, Some(&problem)).await,
+    }
+}

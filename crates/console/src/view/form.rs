@@ -1,0 +1,250 @@
+//! Draws a form, with each error beside its input. The value of a secret is never part of a page.
+
+use hookgate_control::Finding;
+use maud::{Markup, Render, html};
+use serde_json::Value;
+
+use super::components::notice;
+use super::format::sentence;
+use crate::client::Problem;
+use crate::fields::Fields;
+use crate::form::{Input, InputKind, SecretInput, Section};
+
+pub(crate) struct Form<'a> {
+    pub sections: &'a [Section],
+    /// The object as it is stored.
+    pub settings: &'a Value,
+    /// The fields that were submitted, and the reason why they were rejected.
+    pub rejected: Option<(&'a Fields, &'a Problem)>,
+    pub hidden: Vec<(&'a str, &'a str)>,
+    pub button: &'a str,
+    /// The page to which "Cancel" leads.
+    pub back: Option<String>,
+}
+
+/// One input with its state.
+struct Control<'a> {
+    input: &'a Input,
+    id: String,
+    values: Vec<String>,
+    stored: &'a Value,
+    submitted: Option<&'a Fields>,
+    errors: Vec<&'a Finding>,
+}
+
+impl Control<'_> {
+    fn text_box(&self, is_secret: bool, is_multiline: bool) -> Markup {
+        let (input, notes) = (self.input, format!("{}-notes", self.id));
+        let value = if is_secret {
+            String::new()
+        } else {
+            self.values.concat()
+        };
+        let is_required = match is_secret {
+            // A rejected form has lost its secret, and must not be saved without it.
+            true => self.is_set() || (input.is_required && self.stored.is_null()),
+            false => input.is_required,
+        };
+        let invalid = (!self.errors.is_empty()).then_some("true");
+        html! {
+            @if is_multiline {
+                textarea id=(self.id) name=(input.name()) rows="4" required[is_required] placeholder=(input.example)
+                    aria-describedby=(notes) aria-invalid=[invalid] autocomplete="off" spellcheck="false" { (value) }
+            } @else {
+                input id=(self.id) name=(input.name()) type=(if is_secret { "password" } else { "text" }) value=(value) required[is_required]
+                    placeholder=(input.example) aria-describedby=(notes) aria-invalid=[invalid]
+                    autocomplete=(if is_secret { "new-password" } else { "off" }) autocapitalize="none" spellcheck="false";
+            }
+        }
+    }
+
+    fn secret(&self, secret: SecretInput) -> Markup {
+        let (name, count) = (
+            self.input.stored_name(),
+            self.stored.as_array().map_or(1, Vec::len),
+        );
+        let chosen = self
+            .submitted
+            .and_then(|fields| fields.get(&name))
+            .unwrap_or_default();
+        let choices = [
+            ("", "Keep what is stored, unless I enter a new value", true),
+            (
+                "all",
+                "Keep what is stored, in addition to the new value",
+                secret.is_list,
+            ),
+            ("newest", "Keep only the newest stored value", count > 1),
+            ("none", "Remove what is stored", true),
+        ];
+        html! {
+            div.row {
+                (self.text_box(true, secret.is_multiline))
+                @if secret.can_generate { button.button type="button" data-generate=(self.id) { "Generate" } }
+            }
+            @if !self.stored.is_null() {
+                select name=(name) aria-label={ "Stored value of " (self.input.label) } {
+                    @for (value, label, _) in choices.iter().filter(|(.., is_offered)| *is_offered) { option value=(value) selected[*value == chosen] { (label) } }
+                }
+            }
+        }
+    }
+
+    fn notes(&self) -> Markup {
+        let is_secret = matches!(
+            self.input.kind,
+            InputKind::Secret(_) | InputKind::SecretHeaders
+        );
+        html! {
+            div id={ (self.id) "-notes" } {
+                @for error in &self.errors { p.error { (sentence(&error.message)) @if let Some(hint) = &error.hint { " " (sentence(hint)) } } }
+                @if is_secret && self.is_set() && self.submitted.is_some() { p.error { "Enter this secret again." } }
+                @if !self.input.help.is_empty() { p { (sentence(&self.input.help)) } }
+            }
+        }
+    }
+
+    fn is_set(&self) -> bool {
+        self.values.iter().any(|value| !value.is_empty())
+    }
+
+    fn needs_attention(&self) -> bool {
+        self.is_set() || !self.stored.is_null() || !self.errors.is_empty()
+    }
+}
+
+impl Render for Control<'_> {
+    fn render(&self) -> Markup {
+        let (input, name) = (self.input, self.input.name());
+        let is_chosen = |value: &str| self.values.iter().any(|chosen| chosen == value);
+        html! {
+            @match &input.kind {
+                InputKind::Choices(choices) => fieldset.field {
+                    legend { (input.label) }
+                    @for choice in choices {
+                        label.check { input type="checkbox" name=(name) value=(choice) checked[is_chosen(choice)]; span { bdi { (choice) } } }
+                    }
+                    (self.notes())
+                },
+                InputKind::Switch => div.field {
+                    label.check { input type="checkbox" name=(name) checked[self.is_set()] aria-describedby={ (self.id) "-notes" }; span { (input.label) } }
+                    (self.notes())
+                },
+                kind => div.field {
+                    div { label for=(self.id) { (input.label) } @if !input.is_required { span.muted { " optional" } } }
+                    @match kind {
+                        InputKind::Select(values) => select id=(self.id) name=(name) aria-describedby={ (self.id) "-notes" } {
+                            option value="" { "Default" }
+                            @for value in *values { option selected[is_chosen(value)] { (value) } }
+                        },
+                        InputKind::File => input id=(self.id) type="file" name=(name) required aria-describedby={ (self.id) "-notes" };,
+                        InputKind::Secret(secret) => (self.secret(*secret)),
+                        InputKind::SecretHeaders => (self.text_box(true, true)),
+                        other => (self.text_box(false, matches!(other, InputKind::Headers))),
+                    }
+                    (self.notes())
+                },
+            }
+        }
+    }
+}
+
+impl<'a> Form<'a> {
+    /// Creates a form for an object that has no settings yet.
+    pub fn new(
+        sections: &'a [Section],
+        button: &'a str,
+        rejected: Option<(&'a Fields, &'a Problem)>,
+    ) -> Self {
+        Self {
+            sections,
+            settings: &Value::Null,
+            rejected,
+            hidden: Vec::new(),
+            button,
+            back: None,
+        }
+    }
+
+    fn inputs(&self) -> impl Iterator<Item = &'a Input> {
+        self.sections.iter().flat_map(|section| &section.inputs)
+    }
+
+    /// Returns the input beside which an error is shown.
+    fn input_of(&self, error: &Finding) -> Option<&'a Input> {
+        self.inputs()
+            .find(|input| input.is_concerned_by(&error.field))
+    }
+
+    fn control(&self, input: &'a Input, id: String) -> Control<'a> {
+        let (submitted, problem) = self.rejected.unzip();
+        let errors = problem.into_iter().flat_map(|problem| &problem.errors);
+        Control {
+            input,
+            id,
+            values: match submitted {
+                Some(fields) => fields.all(&input.name()).map(str::to_owned).collect(),
+                None => input.shown(self.settings),
+            },
+            stored: input.value(self.settings),
+            submitted,
+            errors: errors
+                .filter(|error| {
+                    self.input_of(error)
+                        .is_some_and(|found| std::ptr::eq(found, input))
+                })
+                .collect(),
+        }
+    }
+
+    /// Shows the problems that have no input.
+    fn summary(&self, problem: &Problem) -> Markup {
+        html! {
+            @if problem.errors.is_empty() {
+                (problem)
+            } @else if problem.errors.iter().any(|error| self.input_of(error).is_some()) {
+                (notice("bad", "nothing was saved", Some("correct the marked fields")))
+            }
+            @for error in problem.errors.iter().filter(|error| self.input_of(error).is_none()) { (finding("bad", error)) }
+        }
+    }
+}
+
+/// Shows an error or a warning of the API, with the name of its field.
+pub(crate) fn finding(tone: &str, finding: &Finding) -> Markup {
+    html! {
+        div class={ "notice " (tone) } role="status" {
+            @if !finding.field.is_empty() { code { (finding.field) } " " }
+            strong { (sentence(&finding.message)) }
+            @if let Some(hint) = &finding.hint { " " (sentence(hint)) }
+        }
+    }
+}
+
+impl Render for Form<'_> {
+    fn render(&self) -> Markup {
+        let has_file = self
+            .inputs()
+            .any(|input| matches!(input.kind, InputKind::File));
+        html! {
+            form.editor method="post" enctype=[has_file.then_some("multipart/form-data")] {
+                @if let Some((_, problem)) = self.rejected { (self.summary(problem)) }
+                div.card.stack {
+                    @for (name, value) in &self.hidden { input type="hidden" name=(name) value=(value); }
+                    @for (number, section) in self.sections.iter().enumerate().filter(|(_, section)| !section.inputs.is_empty()) {
+                        @let controls: Vec<_> = (0..).zip(&section.inputs).map(|(index, input)| self.control(input, format!("input-{number}-{index}"))).collect();
+                        @if let Some(title) = section.title {
+                            details open[controls.iter().any(Control::needs_attention)] { summary { (title) } div.stack { @for control in &controls { (control) } } }
+                        } @else {
+                            @for control in &controls { (control) }
+                        }
+                    }
+                    div.actions {
+                        button.button.primary { (self.button) }
+                        @if let Some(back) = &self.back { a.button href=(back) { "Cancel" } }
+                    }
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,41 @@
+// Checks every page with axe-core. With `SCREENSHOTS=DIRECTORY`, it also saves a picture of each.
+import assert from 'node:assert/strict';
+import { join } from 'node:path';
+
+import { requireTool } from './browser.mjs';
+import { scenario } from './scenario.mjs';
+
+scenario('no page has a serious accessibility violation, in either theme or on a phone', {}, async ({ sample, page, signInAs, open, finds }) => {
+  const check = async (path) => {
+    for (const [colorScheme, width] of [['light', 1280], ['dark', 375]]) {
+      await page.emulateMedia({ colorScheme });
+      await page.setViewportSize({ width, height: 800 });
+      assert.equal((await open(path)).status(), 200, path);
+      await page.evaluate(requireTool('axe-core').source);
+      const { violations } = await page.evaluate(() => axe.run({ preload: false, resultTypes: ['violations'] }));
+      const serious = violations.filter(({ impact }) => ['serious', 'critical'].includes(impact));
+      assert.deepEqual(serious.map(({ id, nodes }) => `${path} (${colorScheme}) ${id}: ${nodes[0].html}`), []);
+      assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), `${path} is wider than ${width} pixels`);
+      if (process.env.SCREENSHOTS) await page.screenshot({ path: join(process.env.SCREENSHOTS, `${colorScheme}${path.replace(/\W/g, '-')}.png`), fullPage: true });
+    }
+  };
+  // A hidden page does not update itself while it is being checked.
+  await page.addInitScript(() => Object.defineProperty(document, 'hidden', { value: true }));
+  await sample.populate();
+  for (let count = 0; count < 25; count++) await sample.sendNext();
+  await check('/sign-in');
+  await check('/tenants/acme/portal');
+  await signInAs();
+  await finds('', 'initech/app');
+  const [{ delivery }] = (await sample.api('GET', 'events?state=parked')).items;
+  await sample.api('POST', 'tenants/acme/replays', { filter: { state: 'parked' } });
+  await finds('/tenants/acme/replays', 'failed');
+  await sample.api('PUT', 'tenants/new', {});
+  await sample.api('PUT', 'plugins/shop', { v: 1, name: 'shop', version: '1', of: 'hmac', options: { header: 'X-Signature' } });
+  await sample.api('PUT', 'tenants/acme/destinations/signed', { url: 'https://example.com/', secrets: [`whsec_${btoa('a key of thirty-two bytes length')}`], secret_headers: { 'x-key': 'k' } });
+  const forms = ['/new-source?search=s', '/new-source?provider=stripe', '/sources/orders/edit', '/sources/orders/rotate?secret=secret', '/destinations/signed/edit', '/routes/all/edit'];
+  for (const path of ['/new-tenant', '/tenants/new', '/plugins', '/plugins/shop', ...forms.map((path) => `/tenants/acme${path}`)]) await check(path);
+  const ofTenant = ['/sources', '/sources/orders', '/routes', '/settings', '/destinations/app', '/parked/key?key=acme.orders.cus_refund', '/replays', '/replays/new', '/replays/1'];
+  for (const path of ['', '/tenants', '/events?since=2020-01-01T00:00', '/rejections', '/destinations', '/parked', `/deliveries/${delivery}`]) await check(path);
+  for (const path of ofTenant) await check(`/tenants/acme${path}`);
+});

@@ -1,0 +1,135 @@
+// Tests the forms that add and change tenants, sources, destinations, routes and plugins.
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+
+import { onboard } from './onboarding.mjs';
+import { TARGET } from './sample.mjs';
+import { scenario, until } from './scenario.mjs';
+
+const SECRET = 'a secret that must not come back';
+
+scenario('from an empty installation to a delivered event, and a rotated secret', {}, onboard);
+
+scenario('an error is shown beside its field, and no secret comes back', { statuses: [422] }, async ({ sample, page, signInAs, open, sees, fill, press }) => {
+  const markup = '"><script>alert(1)</script>';
+  await sample.addTenant('acme');
+  await signInAs();
+  await open('/tenants/acme/new-source?provider=hmac');
+  const submit = async (name, message) => {
+    await fill('Name', name);
+    await fill('Secret', SECRET);
+    await press('Add the source');
+    await sees(message);
+    assert.ok(!(await page.content()).includes(SECRET));
+  };
+  await fill('Header', markup);
+  await submit(markup, 'Use at most 63 letters');
+  await submit('orders', 'This name is in use');
+  await sees('Enter this secret again');
+  assert.equal(await page.getByLabel('Header', { exact: true }).inputValue(), markup);
+  assert.equal(await page.locator('body script').count(), 0);
+
+  await fill('Header', 'X-Signature');
+  await page.getByText('Order and history').click();
+  await fill('Maximum age of a signature', 'soon');
+  await submit('shop', 'soon');
+  assert.equal(await page.locator('[aria-invalid]').getAttribute('name'), 'max_age');
+
+  await open('/tenants/acme/routes/all/edit');
+  await page.getByLabel('app').uncheck();
+  await press('Save');
+  await sees('Choose either destinations or to drop the events');
+  assert.deepEqual((await sample.api('GET', 'tenants/acme/sources')).items.map(({ name }) => name), ['orders']);
+});
+
+scenario('a form keeps the other settings, and does not overwrite a concurrent change', { statuses: [409, 412, 422] }, async ({ sample, page, signInAs, open, sees, fill, press }) => {
+  await sample.addTenant('acme');
+  const [path, edit] = ['tenants/acme/destinations/app', '/tenants/acme/destinations/app/edit'];
+  const settings = async () => (await sample.api('GET', path)).settings;
+  await sample.api('PUT', path, { ...(await settings()), breaker_failures: 3, secret_headers: { 'x-key': 'first' }, basic_auth: { user: 'u', password: 'p' } });
+  const before = await settings();
+  const save = async (message) => {
+    await press('Save');
+    await page.locator('main').getByText(message).or(page.getByRole('link', { name: 'Continue' })).first().waitFor();
+  };
+  await signInAs();
+  await open(edit);
+  await page.getByText('Rate and retries').click();
+  await fill('Statuses to retry', '409, 423');
+  await save('Circuit');
+  assert.deepEqual(await settings(), { ...before, retry_statuses: [409, 423] });
+
+  await open(edit);
+  await fill('URL', `${sample.applicationUrl}/moved`);
+  await save('must be sent again');
+  await fill('Secret header x-key', 'second');
+  await fill('Password', 'q');
+  await save('Circuit');
+  await sample.send('acme', {});
+  await until('the event is delivered', () => sample.accepted.includes('/moved {}'));
+  assert.deepEqual([sample.latestHeaders['x-key'], sample.latestHeaders.authorization], ['second', `Basic ${btoa('u:q')}`]);
+
+  await open(edit);
+  await sample.api('PUT', path, { ...(await settings()), max_per_second: 7 });
+  for (let attempt = 0; attempt < 2; attempt++) await Promise.all([page.waitForEvent('load'), save('Somebody else has changed')]);
+  assert.equal((await settings()).max_per_second, 7);
+
+  for (const [kind, name, message] of [['destination', 'app', 'The route `all` uses'], ['route', 'all', 'no routes yet'], ['destination', 'app', 'no destinations'], ['source', 'orders', 'no sources yet']]) {
+    await open(`/tenants/acme/${kind}s/${name}/edit`);
+    await page.getByText('Delete…').click();
+    await press(`Delete the ${kind}`);
+    await sees(message);
+  }
+});
+
+scenario('a tenant is paused, and is deleted only with its name', { statuses: [412, 422] }, async ({ sample, page, signInAs, open, sees, fill, press }) => {
+  await sample.addTenant('acme');
+  await signInAs();
+  await open('/tenants/acme/settings');
+  await sample.api('PUT', 'tenants/acme', { state: 'disabled' });
+  await press('Pause');
+  await sees('Somebody else has changed this tenant');
+  await open('/tenants/acme/settings');
+  await press('Resume');
+  await press('Pause');
+  await sees('wait until the tenant is resumed');
+  for (const [name, message, state] of [['acne', 'does not match', /paused/], ['acme', 'has been deleted', /delet/]]) {
+    await open('/tenants/acme/settings');
+    await page.getByText('Delete…').click();
+    await fill("Enter the tenant's name", name);
+    await press('Delete the tenant');
+    await sees(message);
+    assert.match((await sample.api('GET', 'tenants/acme')).state, state);
+  }
+});
+
+scenario('plugins are uploaded, offered as providers, rolled back and deleted', { statuses: [422] }, async ({ sample, page, context, signInAs, open, sees, press }) => {
+  const upload = async (name, content, message) => {
+    await open('/plugins');
+    await page.getByLabel('File').setInputFiles({ name, mimeType: 'application/octet-stream', buffer: Buffer.from(content) });
+    await press('Upload');
+    await sees(message);
+  };
+  const preset = (version) => `\ufeff${JSON.stringify({ v: 1, name: 'shop', version, of: 'hmac', options: { header: 'X-Signature' }, documentation: 'javascript:alert(1)' })}\r\n`;
+  await sample.api('PUT', 'tenants/acme', {});
+  await signInAs();
+  await upload('Shop.json', preset('1.0.0'), '1.0.0');
+  await upload('shop.json', preset('2.0.0'), '2.0.0');
+  await press('Use this version');
+  await until('the first version is in use', async () => (await sample.api('GET', 'providers/shop')).version === '1.0.0');
+  await open('/tenants/acme/new-source?provider=shop');
+  assert.equal(await page.locator('a[href^="javascript"]').count(), 0);
+  await open('/plugins/shop');
+  await page.getByText('Delete…').click();
+  await press('Delete the plugin');
+  await sees('No plugin has been uploaded');
+
+  await upload('notes.txt', 'neither a plugin nor a preset', /WebAssembly|preset/);
+  assert.equal(await page.locator('.notice.bad').count(), 1);
+  await upload('github.wasm', readFileSync(join(TARGET, 'plugins/github.wasm')), 'active');
+
+  for (const { name } of (await sample.api('GET', 'providers')).items) {
+    assert.equal((await context.request.get(`${sample.origin}/console/tenants/acme/new-source?provider=${name}`)).status(), 200, name);
+  }
+});
