@@ -11,6 +11,7 @@ locals {
   api_configuration = !local.has_api ? null : {
     database             = "history"
     ingress_url          = var.api.ingress_url
+    console_url          = var.api.console_url
     admin_token          = var.api.admin_token
     encryption_keys      = var.api.encryption_keys
     audit_retention_days = var.api.audit_retention_days

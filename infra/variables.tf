@@ -573,12 +573,13 @@ variable "history" {
 }
 
 variable "api" {
-  description = "Turns on the management API behind an internal load balancer (see docs/operations/aws.md). Requires `history`, whose database holds the control store. `admin_token` and `encryption_keys` are names from `secrets` or `secret_arns`. Only `client_cidrs` and `client_security_group_ids` (keyed by any name) may connect. `subnet_ids` defaults to `task_subnet_ids`. Default: no API."
+  description = "Turns on the management API behind an internal load balancer (see docs/operations/aws.md). Requires `history`, whose database holds the control store. `admin_token` and `encryption_keys` are names from `secrets` or `secret_arns`. Only `client_cidrs` and `client_security_group_ids` (keyed by any name) may connect. `subnet_ids` defaults to `task_subnet_ids`. `console_url` is the HTTPS URL, without a path, that portal links start with. Default: no API."
   type = object({
     certificate_arn           = string
     ingress_url               = string
     encryption_keys           = list(string)
     admin_token               = optional(string)
+    console_url               = optional(string)
     client_cidrs              = optional(list(string), [])
     client_security_group_ids = optional(map(string), {})
     subnet_ids                = optional(list(string))

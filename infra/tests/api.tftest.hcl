@@ -107,6 +107,11 @@ run "gateways_and_workers_share_one_configuration" {
     condition     = output.api_url == "https://${output.api_load_balancer.dns_name}/api/v1" && length([for name in keys(output.alarm_names) : name if strcontains(name, "control")]) == 8
     error_message = jsonencode([output.api_url, output.alarm_names])
   }
+
+  assert {
+    condition     = !strcontains(output.configuration, "console_url")
+    error_message = "The configuration has a console_url, although none is set."
+  }
 }
 
 # Terraform fails here if the order of deletions and updates has a cycle.
@@ -160,6 +165,26 @@ run "without_a_worker_tenants_have_no_destinations" {
 
   assert {
     condition     = strcontains(output.configuration, "destinations = false") && !strcontains(lower("${output.configuration}${output.task_policy}"), "parking")
+    error_message = output.configuration
+  }
+}
+
+run "the_console_url_reaches_the_configuration" {
+  command = apply
+
+  variables {
+    worker = null
+
+    api = {
+      certificate_arn = "arn:aws:acm:eu-central-1:123456789012:certificate/1"
+      ingress_url     = "https://hooks.example.com"
+      console_url     = "https://portal.example.com"
+      encryption_keys = ["KEY_1"]
+    }
+  }
+
+  assert {
+    condition     = strcontains(output.configuration, "[api]\nconsole_url = \"https://portal.example.com\"\n")
     error_message = output.configuration
   }
 }
@@ -220,6 +245,54 @@ run "an_ingress_url_without_a_scheme_is_rejected" {
   variables {
     history = null
     api     = { database = "history", ingress_url = "hooks.example.com", encryption_keys = ["KEY_1"] }
+  }
+
+  expect_failures = [var.api]
+}
+
+run "a_console_url_may_have_a_port_and_a_trailing_slash" {
+  command = plan
+
+  module {
+    source = "./modules/configuration"
+  }
+
+  variables {
+    history = null
+    api     = { database = "history", ingress_url = "https://hooks.example.com", encryption_keys = ["KEY_1"], console_url = "https://portal.example.com:8443/" }
+  }
+
+  assert {
+    condition     = strcontains(output.toml, "console_url = \"https://portal.example.com:8443/\"\n")
+    error_message = output.toml
+  }
+}
+
+run "a_console_url_without_tls_is_rejected" {
+  command = plan
+
+  module {
+    source = "./modules/configuration"
+  }
+
+  variables {
+    history = null
+    api     = { database = "history", ingress_url = "https://hooks.example.com", encryption_keys = ["KEY_1"], console_url = "http://portal.example.com" }
+  }
+
+  expect_failures = [var.api]
+}
+
+run "a_console_url_with_a_path_is_rejected" {
+  command = plan
+
+  module {
+    source = "./modules/configuration"
+  }
+
+  variables {
+    history = null
+    api     = { database = "history", ingress_url = "https://hooks.example.com", encryption_keys = ["KEY_1"], console_url = "https://portal.example.com/console" }
   }
 
   expect_failures = [var.api]

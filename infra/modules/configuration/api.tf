@@ -15,6 +15,7 @@ locals {
       # The image declares this directory as a volume, so it is the only one that a Fargate task can write.
       path            = "/config-cache/control"
       ingress_url     = api.ingress_url
+      console_url     = api.console_url
       destinations    = api.has_worker
       audit_retention = api.audit_retention_days == null ? null : "${api.audit_retention_days}days"
     }

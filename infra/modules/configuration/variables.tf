@@ -257,12 +257,13 @@ variable "history" {
 }
 
 variable "api" {
-  description = "Settings of the management API. `database` is a name in `[databases]`, such as `history`. `admin_token` and `encryption_keys` are environment variables. With `has_worker`, the API's tenants may have destinations, and `worker_toml` is the output `shared_toml` of modules/worker. Default: no API."
+  description = "Settings of the management API. `database` is a name in `[databases]`, such as `history`. `admin_token` and `encryption_keys` are environment variables. `console_url` is the HTTPS URL, without a path, that portal links start with. With `has_worker`, the API's tenants may have destinations, and `worker_toml` is the output `shared_toml` of modules/worker. Default: no API."
   type = object({
     database             = string
     ingress_url          = string
     encryption_keys      = list(string)
     admin_token          = optional(string)
+    console_url          = optional(string)
     audit_retention_days = optional(number)
     port                 = optional(number, 8082)
     has_worker           = optional(bool, false)
@@ -289,6 +290,11 @@ variable "api" {
   validation {
     condition     = var.api == null ? true : can(regex("^https://[A-Za-z0-9.-]+(:[0-9]+)?(/[A-Za-z0-9/._~%-]*)?$", var.api.ingress_url))
     error_message = "api.ingress_url must be the HTTPS URL at which providers reach the gateways, without `/in` and without a query.\nhint: write it as \"https://hooks.example.com\"."
+  }
+
+  validation {
+    condition     = try(var.api.console_url, null) == null || can(regex("^https://[A-Za-z0-9.-]+(:[0-9]+)?/?$", var.api.console_url))
+    error_message = "api.console_url must be the HTTPS URL at which browsers reach the console, without `/console` or any other path, and without a query or a fragment.\nhint: write it as \"https://portal.example.com\"."
   }
 
   validation {
