@@ -87,6 +87,8 @@ bench: backends plugins ## Measure throughput, latency and tenant isolation (rel
 	@$(TARGET)/release/ladder history-ingest $(TARGET)/release/hookgate
 	@$(TARGET)/release/ladder history-search $(TARGET)/release/hookgate 1000000
 	@$(TARGET)/release/ladder control $(TARGET)/release/hookgate 10000
+	@$(TARGET)/release/ladder console $(TARGET)/release/hookgate sqlite 1000000 10000
+	@$(TARGET)/release/ladder console $(TARGET)/release/hookgate postgres 1000000 10000
 	@$(TARGET)/release/ladder backlog $(TARGET)/release/hookgate $(TARGET)/release/hookgate-worker 100000
 	@$(TARGET)/release/ladder poison $(TARGET)/release/hookgate $(TARGET)/release/hookgate-worker $(TARGET)/bench/poison.svg
 	@$(TARGET)/release/ladder parked $(TARGET)/release/hookgate $(TARGET)/release/hookgate-worker

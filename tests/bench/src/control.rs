@@ -14,14 +14,10 @@ use std::ops::Range;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
 use hookgate_backends::postgres::Postgres;
-use http::Request;
-use http_body_util::{BodyExt as _, Full};
-use hyper::client::conn::http1::SendRequest;
-use serde_json::{Value, json};
-use tokio::task::JoinSet;
+use serde_json::json;
 
+use crate::api::{API, KEY, create_tenants, put, source};
 use crate::decision::SECRET;
 use crate::median;
 use crate::open_loop::{attempt, connect};
@@ -29,74 +25,30 @@ use crate::program::{HEAD, Program, github_event};
 use crate::queue::Result;
 
 const FEW: u32 = 100;
-const CLIENTS: u32 = 32;
 
 /// The numbers of changes for measuring the cost, and for measuring the time until one is live.
 const CHANGES: u32 = 1000;
 const ROUNDS: u32 = 20;
 
-/// The admin token, which is also the encryption key.
-const KEY: &str = "a-token-and-a-key-for-the-ladder-only";
-
-async fn put(connection: &mut SendRequest<Full<Bytes>>, path: &str, body: Value) -> Result<()> {
-    let request = Request::put(format!("/api/v1/tenants/{path}")).header("host", "ladder");
-    let request = request.header("authorization", format!("Bearer {KEY}"));
-    connection.ready().await?;
-    let (head, body) = connection
-        .send_request(request.body(body.to_string().into())?)
-        .await?
-        .into_parts();
-    let body = body.collect().await?.to_bytes();
-    head.status
-        .is_success()
-        .then_some(())
-        .ok_or_else(|| String::from_utf8_lossy(&body).into())
-}
-
-fn source(secret: &str) -> Value {
-    json!({ "plugin": "github", "secrets": { "secret": [secret] } })
-}
-
 async fn create(api: SocketAddr, tenants: Range<u32>) -> Result<()> {
     eprintln!("creating tenants up to {}", tenants.end);
-    let clients = (0..CLIENTS).map(|client| tenants.clone().filter(move |n| n % CLIENTS == client));
-    let clients = clients.map(|own| async move {
-        let all = async {
-            let mut connection = connect(api).await?;
-            for n in own {
-                put(&mut connection, &format!("t{n}"), json!({})).await?;
-                put(
-                    &mut connection,
-                    &format!("t{n}/destinations/app"),
-                    json!({ "url": "https://example.com/" }),
-                )
-                .await?;
-                // The route matches no event of the benchmark, so the destination is never called.
-                put(
-                    &mut connection,
-                    &format!("t{n}/routes/none"),
-                    json!({ "type": "github.none", "to": ["app"] }),
-                )
-                .await?;
-                for name in ["gh", "a", "b", "c"] {
-                    put(
-                        &mut connection,
-                        &format!("t{n}/sources/{name}"),
-                        source(SECRET),
-                    )
-                    .await?;
-                }
-            }
-            Result::Ok(())
-        };
-        all.await.map_err(|error| error.to_string())
-    });
-    Ok(clients
-        .collect::<JoinSet<_>>()
-        .join_all()
-        .await
-        .into_iter()
-        .collect::<std::result::Result<(), _>>()?)
+    let objects = |_| {
+        let sources = ["/sources/gh", "/sources/a", "/sources/b", "/sources/c"]
+            .map(|path| (path, source(SECRET)));
+        let others = [
+            (
+                "/destinations/app",
+                json!({ "url": "https://example.com/" }),
+            ),
+            // The route matches no event of the benchmark, so the destination is never called.
+            (
+                "/routes/none",
+                json!({ "type": "github.none", "to": ["app"] }),
+            ),
+        ];
+        others.into_iter().chain(sources).collect()
+    };
+    create_tenants(api, tenants, objects).await
 }
 
 /// Returns the cells of one row.
@@ -154,8 +106,7 @@ async fn row([first, second]: &[Program; 2], tenants: u32) -> Result<String> {
 fn start(gateway: &str, directory: &Path, url: &str) -> Result<Program> {
     std::fs::write(directory.join("key"), KEY)?;
     let sections = format!(
-        "api = {{ listen = '127.0.0.1:0', admin_token = 'file:key', encryption_keys = ['file:key'], database = 'main' }}\n\
-         databases.main.url = '{url}'\nroutes = [{{ to = [] }}]\n"
+        "{API}api.database = 'main'\ndatabases.main.url = '{url}'\nroutes = [{{ to = [] }}]\n"
     );
     Program::start(
         gateway,

@@ -17,12 +17,15 @@
 //! | `isolation`, `drain` | measure the effect of an outage on another tenant, and a large backlog (see [`isolation`]) |
 //! | `history-ingest`, `history-search` | measure the cost of recording, and searches in a large history (see [`history`]) |
 //! | `control` | measures a change to one tenant among many (see [`control`]) |
+//! | `console` | measures the pages of the console with many tenants and events (see [`console`]) |
 //! | `poison`, `parked` | measure the handling of failing events (see [`parking`]) |
 //! | `postgres` | measures delivery into a database (see [`postgres`]) |
 //! | `hot-row` | measures concurrent writers of one row (see [`hot_row`]) |
 //!
 //! The remaining commands are used by `neighbour.sh` (see [`crowd`]) and `refusals.sh`.
 
+mod api;
+mod console;
 mod control;
 mod crowd;
 mod decision;
@@ -61,6 +64,16 @@ use decision::{
 /// The same allocator as the gateway uses.
 #[global_allocator]
 static ALLOCATOR: MiMalloc = MiMalloc;
+
+const USAGE: &str = "ladder serve 1|2|3, ladder sandbox, ladder sign LENGTH COUNT, \
+    ladder load|load-a ADDRESS RATE SECONDS CONNECTIONS SIGNED, ladder redis MS, ladder aws MS, \
+    ladder crowd ADDRESS RATE SECONDS CONNECTIONS SIGNED, ladder busy THOUSANDTHS SECONDS, \
+    ladder silent, ladder endless-plugin FILE, ladder fsync DIRECTORY, ladder queue HOOKGATE DEPTH, \
+    ladder worker HOOKGATE WORKER.., ladder backlog HOOKGATE WORKER DEPTH, \
+    ladder poison HOOKGATE WORKER SVG, ladder parked HOOKGATE WORKER.., ladder postgres HOOKGATE WORKER, \
+    ladder hot-row HOOKGATE WORKER, ladder single HOOKGATE WORKER, ladder builds HOOKGATE.., \
+    ladder isolation HOOKGATE, ladder drain HOOKGATE EVENTS, ladder history-ingest HOOKGATE, ladder history-search HOOKGATE EVENTS, \
+    ladder control HOOKGATE TENANTS, ladder console HOOKGATE sqlite|postgres EVENTS TENANTS";
 
 #[allow(clippy::print_stdout, reason = "a program for people")]
 fn main() {
@@ -106,6 +119,16 @@ fn main() {
         ["control", gateway, tenants] => {
             control::measure(gateway, number(tenants)).expect("a measurement");
         }
+        [
+            "console",
+            gateway,
+            store @ ("sqlite" | "postgres"),
+            events,
+            tenants,
+        ] => {
+            console::measure(gateway, store, number(events), number(tenants))
+                .expect("a measurement");
+        }
         ["history-ingest", gateway] => history::ingest(gateway).expect("a measurement"),
         ["history-search", gateway, events] => {
             history::search::measure(gateway, number(events)).expect("a measurement");
@@ -131,17 +154,7 @@ fn main() {
         ["redis", delay] => stand_in::redis(Duration::from_millis(number(delay).into())),
         ["aws", delay] => stand_in::aws(Duration::from_millis(number(delay).into())),
         ["fsync", directory] => fsync(directory).expect("a directory that can be written to"),
-        _ => println!(
-            "ladder serve 1|2|3, ladder sandbox, ladder sign LENGTH COUNT, \
-             ladder load|load-a ADDRESS RATE SECONDS CONNECTIONS SIGNED, ladder redis MS, ladder aws MS, \
-             ladder crowd ADDRESS RATE SECONDS CONNECTIONS SIGNED, ladder busy THOUSANDTHS SECONDS, \
-             ladder silent, ladder endless-plugin FILE, ladder fsync DIRECTORY, ladder queue HOOKGATE DEPTH, \
-             ladder worker HOOKGATE WORKER.., ladder backlog HOOKGATE WORKER DEPTH, \
-             ladder poison HOOKGATE WORKER SVG, ladder parked HOOKGATE WORKER.., ladder postgres HOOKGATE WORKER, \
-             ladder hot-row HOOKGATE WORKER, ladder single HOOKGATE WORKER, ladder builds HOOKGATE.., \
-             ladder isolation HOOKGATE, ladder drain HOOKGATE EVENTS, ladder history-ingest HOOKGATE, ladder history-search HOOKGATE EVENTS, \
-             ladder control HOOKGATE TENANTS"
-        ),
+        _ => println!("{USAGE}"),
     }
 }
 

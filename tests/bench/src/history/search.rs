@@ -3,12 +3,13 @@
 //! The events are written through the library: 100 tenants, 20 types, 4,000 keys and one attempt each. A search's time
 //! is that of the whole `hookgate history` command.
 
+use std::ops::Range;
 use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
 use hookgate_backends::postgres::Postgres;
-use hookgate_history::{EventRecord, HistorySettings, HistoryStore, Record, Step, StepKind};
+use hookgate_history::{EventRecord, HistoryStore, Record, Retention, Step, StepKind};
 use hookgate_message::{Message, attribute};
 use hookgate_process::clock::{Clock as _, SystemClock};
 use serde_json::json;
@@ -36,11 +37,11 @@ const COMMANDS: [&str; 10] = [
     "search --field /customer=7",
 ];
 
-fn records(n: u32) -> [Record; 2] {
+fn records(n: u32, tenants: u32) -> [Record; 2] {
     let (delivery, now, tenant, key) = (
         Uuid::now_v7(),
         SystemClock.wall_ms(),
-        format!("t{}", n % 100),
+        format!("t{}", n % tenants),
         n % 4000,
     );
     let id = if n == 7 {
@@ -117,30 +118,43 @@ fn time(gateway: &str, config: &Path, command: &str) -> Result<Duration> {
     Ok(median((0..REPETITIONS).map(run).collect::<Result<_>>()?))
 }
 
+/// Opens the history that a configuration file names.
+pub fn open(config: &Path) -> Result<(HistoryStore, Retention)> {
+    let loaded = hookgate::config::open(config).map_err(|problems| problems.to_string())?;
+    let settings = loaded
+        .history(&hookgate::config::secret::ProcessEnvironment)
+        .map_err(|problems| problems.to_string())?;
+    let settings = settings.ok_or("no history")?;
+    Ok((
+        HistoryStore::create(&settings.location)?,
+        settings.retention,
+    ))
+}
+
+/// Writes the events with these numbers, which are divided evenly among the tenants.
+pub fn fill(
+    store: &mut HistoryStore,
+    retention: Retention,
+    events: Range<u32>,
+    tenants: u32,
+) -> Result<()> {
+    eprintln!("writing events up to {}", events.end);
+    for first in events.clone().step_by(BATCH as usize) {
+        store.maintain(retention, SystemClock.wall_ms())?;
+        let batch = (first..events.end.min(first + BATCH)).flat_map(|n| records(n, tenants));
+        store.write(&batch.collect::<Vec<_>>())?;
+    }
+    Ok(())
+}
+
 /// Fills a store in two steps. Returns the times of the commands and the bytes per event after each.
 fn columns(gateway: &str, section: &str, events: u32) -> Result<Vec<(Vec<Duration>, u64)>> {
     let directory = tempfile::tempdir()?;
     let config = directory.path().join("hookgate.toml");
     std::fs::write(&config, section)?;
-    let loaded = hookgate::config::open(&config).map_err(|problems| problems.to_string())?;
-    let settings = loaded
-        .history(&hookgate::config::secret::ProcessEnvironment)
-        .map_err(|problems| problems.to_string())?;
-    let HistorySettings {
-        location,
-        retention,
-    } = settings.ok_or("no history")?;
-    let (mut store, mut columns) = (HistoryStore::create(&location)?, Vec::new());
+    let ((mut store, retention), mut columns) = (open(&config)?, Vec::new());
     for range in [0..events / 10, events / 10..events] {
-        eprintln!("writing events up to {} in {location}", range.end);
-        for first in range.clone().step_by(BATCH as usize) {
-            store.maintain(retention, SystemClock.wall_ms())?;
-            store.write(
-                &(first..range.end.min(first + BATCH))
-                    .flat_map(records)
-                    .collect::<Vec<_>>(),
-            )?;
-        }
+        fill(&mut store, retention, range.clone(), 100)?;
         let size = store.maintain(retention, SystemClock.wall_ms())?.size / u64::from(range.end);
         columns.push((
             COMMANDS

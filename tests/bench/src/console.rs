@@ -1,0 +1,253 @@
+//! Measures the time to serve each page of the console, with many tenants and a large history.
+//!
+//! The history is filled through the library, as in [`search`]. Each tenant then receives one event through the gateway, so
+//! that it has counts and health. The destination of every tenth tenant is down, and that of every hundredth parks the event.
+
+#![allow(
+    clippy::print_stdout,
+    clippy::print_stderr,
+    reason = "a program for people"
+)]
+
+use std::convert::Infallible;
+use std::net::SocketAddr;
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use hookgate_backends::postgres::Postgres;
+use http::{Request, Response, StatusCode};
+use http_body_util::Full;
+use hyper::body::Incoming;
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper_util::rt::TokioIo;
+use serde_json::{Value, json};
+use tokio::net::TcpListener;
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::api::{API, Connection, KEY, call, create_tenants, in_parallel, send, source};
+use crate::decision::SECRET;
+use crate::history::search;
+use crate::median;
+use crate::open_loop::{attempt, connect};
+use crate::program::{HEAD, Program, github_event};
+use crate::queue::Result;
+
+const ROUNDS: u32 = 15;
+
+/// Each page, and a text that shows that it has found its data. `~` stands for the tenant `t1`, whose event is parked.
+const PAGES: [(&str, &str); 27] = [
+    ("", "Open the destination"),
+    ("?period=week", "Retry or skip"),
+    ("/events", "github."),
+    ("/events?state=parked", "github."),
+    ("/events?type=github.type7", "github.type7"),
+    ("/events?type=github.type1*", "github.type1"),
+    (
+        "/events?id=00000000-0000-0000-0000-000000000007",
+        "github.type7",
+    ),
+    ("/events?field=/customer=7", "github.type7"),
+    ("/deliveries/DELIVERY", "github.issues"),
+    ("/rejections", "signature"),
+    ("/destinations", "failing"),
+    ("/parked", "t1.gh"),
+    ("/tenants", "t1000"),
+    ("/tenants?name=t99", "t99"),
+    ("/plugins", "Upload"),
+    ("~", "Retry or skip"),
+    ("~/events", "github."),
+    ("~/sources", "/in/t1/gh"),
+    ("~/sources/gh", "Latest events"),
+    ("~/new-source", "stripe"),
+    ("~/new-source?provider=stripe", "Secret"),
+    ("~/destinations", "t1/app"),
+    ("~/destinations/app", "Latest failure"),
+    ("~/routes/all/edit", "Save"),
+    ("~/parked", "t1.gh"),
+    ("~/replays", "Replays"),
+    ("~/replays/new", "Reason"),
+];
+
+/// Responds with the status in the request's path.
+async fn application(listener: TcpListener) {
+    let respond = async |request: Request<Incoming>| {
+        let mut response = Response::new(Full::<Bytes>::default());
+        *response.status_mut() = request.uri().path()[1..].parse().unwrap_or_default();
+        Ok::<_, Infallible>(response)
+    };
+    while let Ok((socket, _)) = listener.accept().await {
+        tokio::spawn(
+            http1::Builder::new().serve_connection(TokioIo::new(socket), service_fn(respond)),
+        );
+    }
+}
+
+fn objects(application: SocketAddr, tenant: u32) -> Vec<(&'static str, Value)> {
+    let status = match tenant % 100 {
+        1 => 422,
+        n if n % 10 == 0 => 503,
+        _ => 200,
+    };
+    vec![
+        (
+            "/destinations/app",
+            json!({ "url": format!("http://{application}/{status}"), "allow_private": true }),
+        ),
+        ("/routes/all", json!({ "to": ["app"] })),
+        ("/sources/gh", source(SECRET)),
+    ]
+}
+
+/// Sends one event to each tenant, and a forged one to every hundredth.
+async fn send_events(mut connection: Connection, tenants: Vec<u32>) -> Result<()> {
+    for n in tenants {
+        let event = || github_event(&format!("t{n}"), n, 0);
+        attempt(&mut connection, event())
+            .await
+            .then_some(())
+            .ok_or("an event was not accepted")?;
+        if n % 100 == 2 {
+            send(&mut connection, event().map(|_| "{}".into())).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Waits until every tenant's event has had an attempt, which the counts show a few seconds later.
+async fn settle(gateway: &Program, tenants: u32) -> Result<()> {
+    let mut api = connect(gateway.addresses[2]).await?;
+    for _ in 0..600 {
+        let request = Request::get("/api/v1/activity")
+            .header("host", "ladder")
+            .header("authorization", format!("Bearer {KEY}"));
+        let activity: Value =
+            serde_json::from_slice(send(&mut api, request.body(Full::default())?).await?.body())?;
+        let healthy = tenants - tenants / 10 - tenants / 100;
+        if activity["total"]["delivered"].as_u64() >= Some(healthy.into()) {
+            return Ok(());
+        }
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
+    Err("the events were not delivered".into())
+}
+
+/// Returns the median and the longest time of each page. No request is left out to warm up.
+async fn time_pages(address: SocketAddr) -> Result<Vec<(Duration, Duration)>> {
+    let mut connection = connect(address).await?;
+    let events: Value = serde_json::from_slice(
+        &call(&mut connection, "GET", "t1/events?limit=1", &json!({})).await?,
+    )?;
+    let delivery = events["items"][0]["delivery"].as_str().ok_or("no event")?;
+    let sign_in = Request::post("/console/sign-in")
+        .header("host", "ladder")
+        .header("origin", "http://ladder");
+    let response = send(
+        &mut connection,
+        sign_in.body(format!("token={KEY}").into())?,
+    )
+    .await?;
+    let cookie = response.headers().get("set-cookie").ok_or("no session")?;
+    // The gateway closes a connection after a redirect from a form.
+    let mut connection = connect(address).await?;
+    let mut times = PAGES.map(|_| Vec::new());
+    for _ in 0..ROUNDS {
+        for ((page, expected), times) in PAGES.iter().zip(&mut times) {
+            let path = page
+                .replace('~', "/tenants/t1")
+                .replace("DELIVERY", delivery);
+            let request = Request::get(format!("/console{path}"))
+                .header("host", "ladder")
+                .header("cookie", cookie);
+            let began = Instant::now();
+            let response = send(&mut connection, request.body(Full::default())?).await?;
+            times.push(began.elapsed());
+            let text = String::from_utf8_lossy(response.body());
+            if response.status() != StatusCode::OK
+                || !text.contains(expected)
+                || text.contains("notice bad")
+            {
+                return Err(format!("{path} lacks `{expected}`, or shows an error: {text}").into());
+            }
+        }
+        // The gateway keeps the backlogs for 2 seconds, so each round's first page reads them again.
+        tokio::time::sleep(Duration::from_secs(2)).await;
+    }
+    Ok(times
+        .into_iter()
+        .map(|times| {
+            (
+                median(times.clone()),
+                times.into_iter().max().unwrap_or_default(),
+            )
+        })
+        .collect())
+}
+
+async fn column(
+    program: &str,
+    sections: &str,
+    events: u32,
+    tenants: u32,
+) -> Result<Vec<(Duration, Duration)>> {
+    let (directory, listener) = (
+        tempfile::tempdir()?,
+        TcpListener::bind("127.0.0.1:0").await?,
+    );
+    let (config, address) = (
+        directory.path().join("hookgate.toml"),
+        listener.local_addr()?,
+    );
+    let _application = AbortOnDropHandle::new(tokio::spawn(application(listener)));
+    let text = format!("{HEAD}{API}{sections}");
+    std::fs::write(directory.path().join("key"), KEY)?;
+    std::fs::write(&config, &text)?;
+    if sections.contains("databases") {
+        Command::new(program)
+            .args(["migrate", "--config"])
+            .arg(&config)
+            .output()?;
+    }
+    let (mut store, retention) = tokio::task::block_in_place(|| search::open(&config))?;
+    let gateway = Program::start(program, "serve", &config, &text)?;
+    let filling = tokio::task::spawn_blocking(move || {
+        search::fill(&mut store, retention, 0..events, tenants).map_err(|error| error.to_string())
+    });
+    eprintln!("creating {tenants} tenants");
+    create_tenants(gateway.addresses[2], 0..tenants, move |n| {
+        objects(address, n)
+    })
+    .await?;
+    filling.await??;
+    eprintln!("sending an event to each tenant");
+    in_parallel(gateway.addresses[0], 0..tenants, send_events).await?;
+    settle(&gateway, tenants).await?;
+    eprintln!("loading the pages");
+    time_pages(gateway.addresses[2]).await
+}
+
+/// Prints a table for the store `sqlite` or `postgres`. `tenants` must be a multiple of 100, and above 1,000.
+#[tokio::main]
+pub async fn measure(gateway: &str, store: &str, events: u32, tenants: u32) -> Result<()> {
+    let server = (store == "postgres")
+        .then(|| Postgres::start("", &[]))
+        .transpose()?;
+    let sections = server.as_ref().map_or("[history]\n".into(), |server| {
+        let url = server.url("postgres");
+        format!("api.database = 'main'\nhistory.database = 'main'\nparking.database = 'main'\ndatabases.main.url = '{url}'\n")
+    });
+    let times = column(gateway, &sections, events, tenants).await?;
+    println!(
+        "| {store}, {events} events, {tenants} tenants | median ms | slowest ms |\n|---|---|---|"
+    );
+    for ((page, _), (median, slowest)) in PAGES.iter().zip(times) {
+        println!(
+            "| /console{} | {:.1} | {:.1} |",
+            page.replace('~', "/tenants/t1"),
+            median.as_secs_f64() * 1e3,
+            slowest.as_secs_f64() * 1e3
+        );
+    }
+    Ok(())
+}
