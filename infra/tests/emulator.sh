@@ -36,6 +36,7 @@ endpoint="http://127.0.0.1:$emulator_port"
 export AWS_ACCESS_KEY_ID=123456789012 AWS_SECRET_ACCESS_KEY=none AWS_EC2_METADATA_DISABLED=true
 unset AWS_PROFILE AWS_SESSION_TOKEN AWS_CA_BUNDLE
 # AUTH=true makes the emulator check signatures and IAM policies.
-AUTH=true GATEWAY_PORT=$emulator_port BIND_HOST=127.0.0.1 MINISTACK_HOST=127.0.0.1 LOG_LEVEL=WARNING "$ministack" >"$work/log" 2>&1 &
+AUTH=true GATEWAY_PORT=$emulator_port BIND_HOST=127.0.0.1 MINISTACK_HOST=127.0.0.1 LOG_LEVEL=WARNING \
+    "$target/venv/bin/python" infra/tests/emulator.py >"$work/log" 2>&1 &
 pids+=($!)
 until_true "the emulator responds" python3 -c "import urllib.request; urllib.request.urlopen('$endpoint/_ministack/health')"

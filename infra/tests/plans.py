@@ -11,9 +11,11 @@ import json
 import os
 import re
 import shutil
+import socket
 import subprocess
 import sys
 from pathlib import Path
+from urllib.parse import urlsplit
 
 INFRA = Path(__file__).resolve().parent.parent
 RELEASE = INFRA.parent / "tests/compatibility/0.1.0/terraform"
@@ -86,6 +88,14 @@ class Plan:
         for values in described:
             assert re.fullmatch(r"[a-zA-Z0-9 ._:/()#,@\[\]+=&;{}!$*-]{1,255}", values["description"]), values["description"]
 
+
+# Without this property, `terraform apply` fails at random: see emulator.py.
+for _ in range(200):
+    with socket.create_connection((urlsplit(endpoint).hostname, urlsplit(endpoint).port)) as connection:
+        connection.sendall(b"GET /_ministack/health HTTP/1.1\r\nHost: localhost\r\n\r\n")
+        response = connection.recv(65536)
+    assert response.partition(b"\r\n\r\n")[2], f"the emulator sent headers without their body: {response}"
+print("the emulator sends the headers and the body of a response together")
 
 for example in ["minimal", "redis", "complete"]:
     plan = Plan(example)
