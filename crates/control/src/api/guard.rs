@@ -11,6 +11,7 @@ use axum::middleware::Next;
 use axum::response::Response;
 
 use super::PREFIX;
+use super::permits::PermitPurpose;
 use super::state::ApiState;
 use crate::access::{self, Actor};
 use crate::keys::TokenDigest;
@@ -51,13 +52,20 @@ pub(super) async fn authenticate(
     if let Some(actor) = state.control.configured_actor(token) {
         return Ok(actor);
     }
-    state.throttles.admit_login(peer, token)?;
-    let result = state.run(move |control| control.authenticate(token)).await;
+    let tenant = state.throttles.admit_login(peer, token)?;
+    let lookup = state.look_up(
+        tenant.as_deref(),
+        PermitPurpose::TokenLookup,
+        move |control| control.authenticate(token),
+    );
+    let result = lookup.await;
     if !result
         .as_ref()
         .is_err_and(|error| error.status().is_server_error())
     {
-        state.throttles.record_login(peer, token, result.is_ok());
+        state
+            .throttles
+            .record_login(peer, token, result.as_ref().ok());
     }
     result
 }

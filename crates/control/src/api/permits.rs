@@ -1,5 +1,5 @@
 //! Limits the operations on the history, parked keys and destinations. They can be slow, but must not delay logins and
-//! changes, and no tenant may take all permits.
+//! changes, and no tenant may take all permits. Also limits the lookups of each tenant's credentials.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
@@ -9,12 +9,26 @@ use tokio::sync::Semaphore;
 /// The maximum number of operations on the history, each with a connection.
 const MAX_HISTORY: usize = 8;
 
-/// The maximum number of operations with the tokens of one tenant.
-const MAX_PER_TENANT: usize = 2;
+/// What a tenant's permits are for. Each purpose has its own.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub(super) enum PermitPurpose {
+    Operation,
+    TokenLookup,
+    TicketLookup,
+}
+
+impl PermitPurpose {
+    fn permits(self) -> usize {
+        match self {
+            Self::Operation => 2,
+            Self::TokenLookup | Self::TicketLookup => 1,
+        }
+    }
+}
 
 pub(super) struct OperationLimits {
     pub history: Arc<Semaphore>,
-    tenants: Mutex<HashMap<String, Weak<Semaphore>>>,
+    tenants: Mutex<HashMap<(String, PermitPurpose), Weak<Semaphore>>>,
 }
 
 impl Default for OperationLimits {
@@ -27,15 +41,16 @@ impl Default for OperationLimits {
 }
 
 impl OperationLimits {
-    pub fn of_tenant(&self, tenant: &str) -> Arc<Semaphore> {
+    pub fn of_tenant(&self, tenant: &str, purpose: PermitPurpose) -> Arc<Semaphore> {
+        let key = (tenant.to_owned(), purpose);
         let mut tenants = self.tenants.lock().unwrap_or_else(PoisonError::into_inner);
         tenants
-            .get(tenant)
+            .get(&key)
             .and_then(Weak::upgrade)
             .unwrap_or_else(|| {
-                let permits = Arc::new(Semaphore::new(MAX_PER_TENANT));
+                let permits = Arc::new(Semaphore::new(purpose.permits()));
                 tenants.retain(|_, other| other.strong_count() > 0);
-                tenants.insert(tenant.to_owned(), Arc::downgrade(&permits));
+                tenants.insert(key, Arc::downgrade(&permits));
                 permits
             })
     }

@@ -8,7 +8,8 @@ use hookgate_history::HistoryStore;
 
 use super::backlogs::BacklogCache;
 use super::extract::actor;
-use super::state::{ApiState, turn};
+use super::permits::PermitPurpose;
+use super::state::ApiState;
 use crate::host::Host;
 use crate::operations::Control;
 use crate::operations::scope::TenantScope;
@@ -43,10 +44,10 @@ impl FromRequestParts<Arc<ApiState>> for Scoped {
 impl Scoped {
     /// Waits for a permit of the tenant, if the token belongs to one.
     async fn permit(&self) -> ApiResult<impl Send + use<>> {
-        Ok(match &self.scope.actor.tenant {
-            Some(tenant) => Some(turn(self.state.limits.of_tenant(tenant).acquire_owned()).await?),
-            None => None,
-        })
+        let tenant = self.scope.actor.tenant.as_deref();
+        self.state
+            .tenant_permit(tenant, PermitPurpose::Operation)
+            .await
     }
 
     pub fn control(&self) -> &Control {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use axum::http::{HeaderMap, StatusCode};
 
 use super::guard::authenticate;
+use super::permits::PermitPurpose;
 use super::state::ApiState;
 use crate::access::Actor;
 use crate::keys::TokenDigest;
@@ -28,7 +29,12 @@ impl SignIn<'_> {
         if self.0.throttles.has_ended(&id) {
             return Err(kind.rejection());
         }
-        let result = self.0.run(move |control| operation(control, ticket)).await;
+        let tenant = ticket.tenant.clone();
+        let lookup = move |control: &Control| operation(control, ticket);
+        let result = self
+            .0
+            .look_up(tenant.as_deref(), PermitPurpose::TicketLookup, lookup)
+            .await;
         if result
             .as_ref()
             .is_err_and(|error| error.status() == StatusCode::UNAUTHORIZED)

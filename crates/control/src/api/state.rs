@@ -7,12 +7,12 @@ use std::time::Duration;
 use axum::http::StatusCode;
 use hookgate_process::clock::SharedClock;
 use hookgate_process::outage::OutageLog;
-use tokio::sync::{Mutex, Semaphore};
+use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
 use super::backlogs::BacklogCache;
-use super::permits::OperationLimits;
+use super::permits::{OperationLimits, PermitPurpose};
 use super::throttle::Throttles;
 use crate::follower::{Awaited, Follower};
 use crate::host::Host;
@@ -85,6 +85,35 @@ impl ApiState {
         operation: impl FnOnce(&Control) -> ApiResult<T> + Send + 'static,
     ) -> ApiResult<T> {
         self.run_with(&self.permits, operation).await
+    }
+
+    /// Waits for a permit of the tenant, if there is a tenant.
+    pub async fn tenant_permit(
+        &self,
+        tenant: Option<&str>,
+        purpose: PermitPurpose,
+    ) -> ApiResult<Option<OwnedSemaphorePermit>> {
+        let Some(tenant) = tenant else {
+            return Ok(None);
+        };
+        let permits = self.limits.of_tenant(tenant, purpose);
+        Ok(turn(permits.acquire_owned()).await?.ok())
+    }
+
+    /// Like [`Self::run`], for the lookup of a credential. The request limits apply only after it, so a tenant's lookups wait
+    /// for each other instead of taking all permits.
+    pub async fn look_up<T: Send + 'static>(
+        self: &Arc<Self>,
+        tenant: Option<&str>,
+        purpose: PermitPurpose,
+        operation: impl FnOnce(&Control) -> ApiResult<T> + Send + 'static,
+    ) -> ApiResult<T> {
+        let permit = self.tenant_permit(tenant, purpose).await?;
+        self.run(move |control| {
+            let _permit = permit;
+            operation(control)
+        })
+        .await
     }
 
     /// Like [`Self::run`], with one of these permits.

@@ -6,6 +6,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use hookgate_process::clock::SharedClock;
 
+use crate::access::Actor;
 use crate::keys::TokenDigest;
 use crate::problem::{ApiError, ApiResult};
 
@@ -41,8 +42,9 @@ struct ThrottleCounts {
     requests: HashMap<RequestClass, u32>,
     /// The ids of the sessions and links that have been found to have ended. The store is not asked about them again.
     ended: HashSet<String>,
-    /// The tokens that have been valid. Behind a load balancer all clients have one address, and these must keep working.
-    known: HashSet<TokenDigest>,
+    /// The tokens that have been valid, with their tenants. Behind a load balancer all clients have one address, and these
+    /// must keep working.
+    known: HashMap<TokenDigest, Option<String>>,
 }
 
 pub(super) struct Throttles {
@@ -78,29 +80,37 @@ impl Throttles {
         (counts, WINDOW_SECONDS - now % WINDOW_SECONDS)
     }
 
-    /// Fails if a token that has never been valid may not be looked up for this address now.
-    pub fn admit_login(&self, peer: IpAddr, token: TokenDigest) -> ApiResult<()> {
+    /// Fails if a token that has never been valid may not be looked up for this address now. Returns the tenant of a known token.
+    pub fn admit_login(&self, peer: IpAddr, token: TokenDigest) -> ApiResult<Option<String>> {
         let (counts, seconds) = self.current();
+        if let Some(tenant) = counts.known.get(&token) {
+            return Ok(tenant.clone());
+        }
         let is_blocked = match counts.failed_logins.get(&network(peer)) {
             Some(failures) => *failures >= MAX_FAILED_LOGINS,
             None => counts.failed_logins.len() >= MAX_REMEMBERED,
         };
-        match is_blocked && !counts.known.contains(&token) {
+        match is_blocked {
             true => Err(ApiError::Throttled(
                 "too many requests with an invalid token have come from this address",
                 seconds,
             )),
-            false => Ok(()),
+            false => Ok(None),
         }
     }
 
-    pub fn record_login(&self, peer: IpAddr, token: TokenDigest, is_valid: bool) {
+    pub fn record_login(&self, peer: IpAddr, token: TokenDigest, actor: Option<&Actor>) {
         let (mut counts, _) = self.current();
-        if !is_valid {
+        let Some(actor) = actor else {
             counts.known.remove(&token);
             *counts.failed_logins.entry(network(peer)).or_default() += 1;
-        } else if counts.known.len() < MAX_REMEMBERED {
-            counts.known.insert(token);
+            return;
+        };
+        if counts.known.len() < MAX_REMEMBERED {
+            counts
+                .known
+                .entry(token)
+                .or_insert_with(|| actor.tenant.clone());
         }
     }
 

@@ -239,6 +239,46 @@ fn neither_open_pages_nor_an_ended_session_use_up_the_requests_of_a_tenants_toke
 }
 
 #[test]
+fn the_lookups_of_one_tenants_credentials_do_not_delay_other_requests() {
+    let site = Site::postgres();
+    let process = Arc::new(site.start());
+    let (token, other) = (process.tenant("acme"), process.tenant("other"));
+    let (session, other) = (process.portal(&token), process.sign_in(&other));
+    let other = process.visitor(&other).unwrap();
+
+    // The lookups wait for this lock, and would take all connections.
+    let store = site.store();
+    store.execute("BEGIN");
+    store.execute("LOCK TABLE {tokens}, {sessions}");
+    let flood = Vec::from_iter((0..16).map(|number| {
+        let (shared, token, session) = (Arc::clone(&process), token.clone(), session.clone());
+        process.runtime.spawn(async move {
+            if number % 2 == 0 {
+                return shared.api.sign_in().session_actor(&session).await.is_ok();
+            }
+            let request = Request::get("/api/v1/whoami")
+                .header("authorization", format!("Bearer {token}"))
+                .body(Body::empty());
+            let peer = Ipv4Addr::LOCALHOST.into();
+            shared.api.respond(request.unwrap(), peer).await.status() == 200
+        })
+    }));
+    let request = Request::get("/api/v1/tenants/other").body(Body::empty());
+    // Tasks start in the order in which they were spawned.
+    let shared = Arc::clone(&process);
+    let response = process
+        .runtime
+        .spawn(async move { shared.api.respond_as(other, request.unwrap()).await });
+    assert_eq!(process.runtime.block_on(response).unwrap().status(), 200);
+    assert!(!flood.iter().any(tokio::task::JoinHandle::is_finished));
+
+    store.execute("ROLLBACK");
+    for lookup in flood {
+        assert!(process.runtime.block_on(lookup).unwrap());
+    }
+}
+
+#[test]
 fn failed_logins_from_the_same_address_do_not_keep_anyone_from_the_portal() {
     let site = Site::sqlite();
     let process = site.start();
