@@ -96,6 +96,21 @@ mod tests {
     use super::*;
 
     #[test]
+    fn the_cookie_is_secure_if_the_browser_uses_tls() {
+        let session = Session {
+            value: "v".into(),
+            seconds: 60,
+        };
+        let from = |origin: &str| {
+            let headers = HeaderMap::from_iter([(header::ORIGIN, origin.parse().unwrap())]);
+            cookie(&session, &headers)
+        };
+        let plain = "hookgate_session=v; Path=/console; HttpOnly; SameSite=Lax; Max-Age=60";
+        assert_eq!(from("http://console:8082"), plain);
+        assert_eq!(from("https://console"), format!("{plain}; Secure"));
+    }
+
+    #[test]
     fn only_forms_of_the_same_origin_are_accepted() {
         for (headers, is_accepted) in [
             (
