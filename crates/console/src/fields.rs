@@ -135,3 +135,34 @@ impl Fields {
             .collect()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use axum::http::Request;
+
+    use super::*;
+
+    /// Returns the size of the file that was read, or the status of the error.
+    async fn upload(size: usize) -> std::result::Result<usize, StatusCode> {
+        let head =
+            b"--b\r\nContent-Disposition: form-data; name=\"file\"; filename=\"a.wasm\"\r\n\r\n";
+        let body = [head, &vec![0; size][..], b"\r\n--b--\r\n"].concat();
+        let request = Request::post("/")
+            .header("sec-fetch-site", "same-origin")
+            .header("content-type", "multipart/form-data; boundary=b");
+        let (parts, body) = request.body(Body::from(body)).unwrap().into_parts();
+        match Fields::read_with_file(&parts, body).await {
+            Ok(fields) => Ok(fields.file.unwrap().1.len()),
+            Err(problem) => Err(problem.status()),
+        }
+    }
+
+    #[tokio::test]
+    async fn a_file_has_at_most_64_mib() {
+        assert_eq!(upload(64 << 20).await, Ok(64 << 20));
+        assert_eq!(
+            upload((64 << 20) + 1).await,
+            Err(StatusCode::PAYLOAD_TOO_LARGE)
+        );
+    }
+}
