@@ -1,5 +1,7 @@
 // Tests who gets in with a token, a link or a single sign-on proxy, and what they can reach.
 import assert from 'node:assert/strict';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 
 import { signIn } from './browser.mjs';
 import { GLOBAL, scenario, until } from './scenario.mjs';
@@ -119,6 +121,10 @@ scenario('a trusted proxy signs in the users who have a role', { sections: sso('
   assert.deepEqual([await post('/new-tenant', { name: 'acme' }, sample.applicationUrl), await add()], [403, 303]);
   assert.deepEqual((await sample.api('GET', 'audit')).items.map((record) => [record.token, record.token_name]), [['sso', 'Operator@example.com']]);
   assert.equal((await context.request.get(`${sample.origin}/api/v1/tenants`)).status(), 401);
+
+  const file = join(sample.directory, 'hookgate.toml');
+  writeFileSync(file, readFileSync(file, 'utf8').replace('operator@', 'successor@'));
+  await until('a reload has removed the admin role', async () => (await add()) === 403);
 });
 
 scenario('the header is ignored from any other address', { sections: sso('127.0.0.2') }, async ({ page, context, open }) => {
