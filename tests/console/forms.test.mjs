@@ -133,3 +133,21 @@ scenario('plugins are uploaded, offered as providers, rolled back and deleted', 
     assert.equal((await context.request.get(`${sample.origin}/console/tenants/acme/new-source?provider=${name}`)).status(), 200, name);
   }
 });
+
+scenario('a plugin that breaks a source is uploaded only on request', { statuses: [409] }, async ({ sample, page, signInAs, open, sees, press }) => {
+  const upload = async (version, required, isForced, message) => {
+    const buffer = Buffer.from(JSON.stringify({ v: 1, name: 'shop', version, of: 'hmac', options: { header: 'X-Signature' }, required }));
+    await open('/plugins');
+    await page.getByLabel('File').setInputFiles({ name: 'shop.json', mimeType: 'application/json', buffer });
+    await page.getByLabel('Upload it even if').setChecked(isForced);
+    await press('Upload');
+    await sees(message);
+    return (await sample.api('GET', 'plugins/shop')).versions[0].version;
+  };
+  await sample.api('PUT', 'tenants/acme', {});
+  await signInAs();
+  await upload('1.0.0', [], false, 'active');
+  await sample.api('PUT', 'tenants/acme/sources/shop', { plugin: 'shop', secrets: { secret: [SECRET] } });
+  assert.equal(await upload('2.0.0', ['id'], false, 'is required by the plugin'), '1.0.0');
+  assert.equal(await upload('2.0.0', ['id'], true, 'is required by the plugin'), '2.0.0');
+});
