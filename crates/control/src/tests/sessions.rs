@@ -250,7 +250,7 @@ fn the_lookups_of_one_tenants_credentials_do_not_delay_other_requests() {
     let store = site.store();
     store.execute("BEGIN");
     store.execute("LOCK TABLE {tokens}, {sessions}");
-    let flood = Vec::from_iter((0..16).map(|number| {
+    let flood = (0..16).map(|number| {
         let (shared, token, session) = (Arc::clone(&process), token.clone(), session.clone());
         process.runtime.spawn(async move {
             if number % 2 == 0 {
@@ -262,7 +262,8 @@ fn the_lookups_of_one_tenants_credentials_do_not_delay_other_requests() {
             let peer = Ipv4Addr::LOCALHOST.into();
             shared.api.respond(request.unwrap(), peer).await.status() == 200
         })
-    }));
+    });
+    let flood: Vec<_> = flood.collect();
     let request = Request::get("/api/v1/tenants/other").body(Body::empty());
     // Tasks start in the order in which they were spawned.
     let shared = Arc::clone(&process);
