@@ -4,11 +4,13 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
-use hookgate_tests::provider::Connection;
+use hookgate_tests::raw;
 use hookgate_tests::sign::now;
 use hookgate_tests::wait::{Failure, until};
 use http::StatusCode;
 use serde_json::json;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
 use crate::naive;
@@ -48,13 +50,17 @@ async fn handle() {
     AT_WORK.fetch_sub(1, Relaxed);
 }
 
-pub async fn tell(stage: &Stage) -> Result<[String; 2], Failure> {
+async fn naive() -> Result<String, Failure> {
     let endpoint = naive::endpoint(async |_, _| {
         handle().await;
         StatusCode::OK
     });
     let attempts = deliver(endpoint.await?).await?;
-    let naive = format!("{}; {attempts}", effects().await?);
+    Ok(format!("{}; {attempts}", effects().await?))
+}
+
+pub async fn tell(stage: &Stage) -> Result<[String; 2], Failure> {
+    let naive = naive().await?;
 
     let site = stage.site("slow-handler").await?;
     let handler = async |_| {
@@ -74,21 +80,34 @@ pub async fn tell(stage: &Stage) -> Result<[String; 2], Failure> {
 }
 
 /// Delivers one event until a 2xx arrives in time or the retries are exhausted. Returns a description of the result.
+///
+/// This thread also runs the naive endpoint, and may stall for longer than the timeout. To prevent that from cancelling a
+/// request, the timeout starts once the request is sent, and the connection stays open until the response has arrived.
 async fn deliver(to: SocketAddr) -> Result<String, Failure> {
     let delivery = signed(r#"{"id":"paid-1","key":"o1"}"#, now());
+    let headers = delivery.headers.iter();
+    let headers: Vec<_> = headers.map(|(name, value)| (&**name, &**value)).collect();
+    let request = raw::request(&delivery.method, &delivery.target, &headers, &delivery.body);
+
+    let mut result = format!("{ATTEMPTS} attempts (no 2xx)");
+    let mut timed_out = Vec::new();
     for attempt in 1..=ATTEMPTS {
-        let (mut provider, begun) = (Connection::to(to), Instant::now());
-        let answer = timeout(PROVIDER_WAITS, provider.deliver(&delivery)).await;
-        if answer
-            .ok()
-            .transpose()?
-            .is_some_and(|answer| answer.is_promise())
-        {
-            let took = begun.elapsed().as_millis();
-            return Ok(format!("{} ({took} ms)", counted(attempt, "attempt")));
+        let mut stream = TcpStream::connect(to).await?;
+        stream.write_all(&request).await?;
+        let (sent, mut response) = (Instant::now(), Vec::new());
+        let read = timeout(PROVIDER_WAITS, stream.read_to_end(&mut response)).await;
+        if read.ok().transpose()?.is_none() {
+            timed_out.push(stream);
+        } else if (200..300).contains(&raw::Answer::parse(&response)?.status) {
+            let took = sent.elapsed().as_millis();
+            result = format!("{} ({took} ms)", counted(attempt, "attempt"));
+            break;
         }
     }
-    Ok(format!("{ATTEMPTS} attempts (no 2xx)"))
+    for mut stream in timed_out {
+        stream.read_to_end(&mut Vec::new()).await?;
+    }
+    Ok(result)
 }
 
 /// Waits for the handlers to finish, and counts their side effects since the previous call.
@@ -100,4 +119,24 @@ async fn effects() -> Result<String, Failure> {
     let effects = EFFECTS.iter().zip(["email", "call", "update"]);
     let effects = effects.map(|(count, name)| counted(count.swap(0, Relaxed), name));
     Ok(effects.collect::<Vec<_>>().join(", "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn every_attempt_reaches_the_naive_handler_although_the_thread_stalls() {
+        tokio::spawn(async {
+            loop {
+                #[allow(clippy::disallowed_methods, reason = "simulates a stalled thread")]
+                std::thread::sleep(PROVIDER_WAITS);
+                tokio::task::yield_now().await;
+            }
+        });
+        assert_eq!(
+            naive().await.unwrap(),
+            "4 emails, 4 calls, 4 updates; 4 attempts (no 2xx)"
+        );
+    }
 }
