@@ -9,7 +9,7 @@ use tokio::sync::Semaphore;
 /// The maximum number of operations on the history, each with a connection.
 const MAX_HISTORY: usize = 8;
 
-/// What a tenant's permits are for. Each purpose has its own.
+/// The kind of work that a permit allows. A tenant has a separate semaphore for each kind.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum PermitPurpose {
     Operation,
