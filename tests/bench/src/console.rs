@@ -1,7 +1,7 @@
 //! Measures the time to serve each page of the console, with many tenants and a large history.
 //!
-//! The history is filled through the library, as in [`search`]. Each tenant then receives one event through the gateway, so
-//! that it has counts and health. The destination of every tenth tenant is down, and that of every hundredth parks the event.
+//! The history and a week of counts are filled through the library. Each tenant then receives one event through the gateway.
+//! The destination of every tenth tenant is down, and that of every hundredth parks the event.
 
 #![allow(
     clippy::print_stdout,
@@ -16,6 +16,8 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use hookgate_backends::postgres::Postgres;
+use hookgate_history::{HistoryStore, Record, Step, StepKind};
+use hookgate_process::clock::{Clock as _, SystemClock};
 use http::{Request, Response, StatusCode};
 use http_body_util::Full;
 use hyper::body::Incoming;
@@ -98,6 +100,28 @@ fn objects(application: SocketAddr, tenant: u32) -> Vec<(&'static str, Value)> {
         ("/routes/all", json!({ "to": ["app"] })),
         ("/sources/gh", source(SECRET)),
     ]
+}
+
+/// Counts 6,000 deliveries in each hour of the week except the last two. Their latencies range from 1 ms to more than a day.
+fn count_a_week(store: &mut HistoryStore, tenants: u32) -> Result<()> {
+    for hours in (2..7 * 24).rev() {
+        let at = SystemClock.wall_ms() - u64::from(hours) * 3_600_000;
+        store.count((hours * 6000..).take(6000).map(|n: u32| {
+            let tenant = format!("t{}", n % tenants);
+            Record::Step {
+                event: uuid::Builder::from_unix_timestamp_millis(at - (1 << (n % 28)), &[0; 10])
+                    .into_uuid(),
+                step: Step {
+                    is_owned: true,
+                    ..Step::new(StepKind::Delivered, &format!("{tenant}/app"), "")
+                },
+                tenant,
+                at,
+                serial: n,
+            }
+        }))?;
+    }
+    Ok(())
 }
 
 /// Sends one event to each tenant, and a forged one to every hundredth.
@@ -212,7 +236,9 @@ async fn column(
     let (mut store, retention) = tokio::task::block_in_place(|| search::open(&config))?;
     let gateway = Program::start(program, "serve", &config, &text)?;
     let filling = tokio::task::spawn_blocking(move || {
-        search::fill(&mut store, retention, 0..events, tenants).map_err(|error| error.to_string())
+        search::fill(&mut store, retention, 0..events, tenants)
+            .and_then(|()| count_a_week(&mut store, tenants))
+            .map_err(|error| error.to_string())
     });
     eprintln!("creating {tenants} tenants");
     create_tenants(gateway.addresses[2], 0..tenants, move |n| {

@@ -8,6 +8,7 @@ use crate::activity::{Counts, Endpoint, Health, MINUTE, Tally, measure};
 use crate::database::{Access, Database, Row, Scope, row};
 use crate::error::Result;
 use crate::key;
+use crate::record::Record;
 
 const HOUR: u64 = 60 * MINUTE;
 
@@ -157,6 +158,15 @@ fn endpoint_health(row: &Row) -> Result<EndpointHealth> {
 }
 
 impl HistoryStore {
+    /// Adds these records to the counts without storing them. A [`Recorder`](crate::Recorder) does both by itself.
+    pub fn count(&mut self, records: impl IntoIterator<Item = Record>) -> Result<()> {
+        let mut tally = Tally::default();
+        for record in records {
+            tally.record(&record);
+        }
+        self.write_activity(&tally)
+    }
+
     /// Adds to the counts, so it must not be repeated after an error. Rows are written in the order of their keys.
     pub(crate) fn write_activity(&mut self, tally: &Tally) -> Result<()> {
         if !self.transact(Access::Read, |database, _| has_tables(database))? {
