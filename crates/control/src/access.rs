@@ -73,7 +73,9 @@ fn rule(method: &Method, route: &str) -> Option<Rule> {
     let segments: Vec<_> = route.split('/').skip(1).collect();
     Some(match (method, &segments[..]) {
         (_, ["tenants", "{tenant}", rest @ ..]) => return tenant_rule(method, rest),
-        ("GET", ["whoami" | "providers"] | ["providers", "{name}"]) => Rule::AnyToken,
+        ("GET", ["whoami" | "providers" | "provider-names"] | ["providers", "{name}"]) => {
+            Rule::AnyToken
+        }
         (
             "GET",
             [

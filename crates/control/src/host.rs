@@ -88,6 +88,12 @@ pub trait Host: PluginHost + DeliveryHost + Send + Sync + 'static {
     /// Returns the providers that a source can name, in the order of their names.
     fn providers(&self) -> Vec<Provider>;
 
+    /// Returns the names of those providers, which is much faster than reading their manifests.
+    fn provider_names(&self) -> Vec<String>;
+
+    /// Returns one of those providers.
+    fn provider(&self, name: &str) -> Option<Provider>;
+
     /// Checks a tenant as `hookgate check` would.
     fn validate(&self, config: &TenantConfig) -> Validation;
 

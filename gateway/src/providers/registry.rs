@@ -351,11 +351,16 @@ impl Registry {
         refused.map(UnavailableReason::File)
     }
 
+    /// Returns the names of the loaded plugins, and of the built-in providers that no file overrides.
+    pub fn provider_names(&self) -> BTreeSet<&str> {
+        let shipped = shipped::all().map(|shipped| -> &str { shipped.name() });
+        let shipped = shipped.filter(|name| !self.files.contains_key(*name));
+        self.names().chain(shipped).collect()
+    }
+
     /// Returns the manifests of all providers that a source could name, in the order of their names. Compiles nothing.
     pub fn manifests(&self) -> Vec<Manifest> {
-        let shipped = shipped::all().map(|shipped| -> &str { shipped.name() });
-        let names: BTreeSet<_> = self.names().chain(shipped).collect();
-        let names = names.into_iter();
+        let names = self.provider_names().into_iter();
         names.filter_map(|name| self.manifest(name)).collect()
     }
 

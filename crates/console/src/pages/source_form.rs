@@ -49,8 +49,8 @@ pub(crate) async fn choose(visit: Arc<Visit>) -> Result<Reply> {
             .replace(|c: char| !c.is_alphanumeric(), "")
     };
     let wanted = letters(visit.fields.get("search").unwrap_or_default());
-    let all: List<Provider> = visit.client.get("/providers").await?;
-    let names = || all.items.iter().map(|provider| provider.name.as_str());
+    let all: List<String> = visit.client.get("/provider-names").await?;
+    let names = || all.items.iter().map(String::as_str);
     let found: Vec<_> = names()
         .filter(|name| letters(name).contains(&wanted))
         .collect();

@@ -27,6 +27,7 @@ pub(super) fn routes() -> OpenApiRouter<Arc<ApiState>> {
     OpenApiRouter::new()
         .routes(routes!(whoami))
         .routes(routes!(list_providers))
+        .routes(routes!(list_provider_names))
         .routes(routes!(get_provider))
         .routes(routes!(list_tokens, create_token))
         .routes(routes!(revoke_token))
@@ -47,6 +48,12 @@ struct TenantFilter {
 #[derive(Serialize, ToSchema)]
 struct ProviderList {
     items: Vec<Provider>,
+}
+
+/// The names of all providers.
+#[derive(Serialize, ToSchema)]
+struct ProviderNames {
+    items: Vec<String>,
 }
 
 /// One page of tokens.
@@ -92,6 +99,15 @@ async fn list_providers(State(state): State<Arc<ApiState>>) -> ApiResult<Respons
         .await
 }
 
+/// Lists only the names of the providers.
+#[utoipa::path(get, path = "/provider-names", tag = "providers", responses((status = OK, description = "The names", body = ProviderNames)))]
+async fn list_provider_names(State(state): State<Arc<ApiState>>) -> ApiResult<Response> {
+    let items = state
+        .run(|control| Ok(control.host.provider_names()))
+        .await?;
+    Ok(reply::json(StatusCode::OK, &ProviderNames { items }))
+}
+
 /// Returns one provider.
 #[utoipa::path(
     get, path = "/providers/{name}", tag = "providers", params(("name" = String, Path)),
@@ -101,8 +117,9 @@ async fn get_provider(
     State(state): State<Arc<ApiState>>,
     Path(name): Path<String>,
 ) -> ApiResult<Response> {
-    let all = state.run(|control| Ok(control.host.providers())).await?;
-    let found = all.iter().find(|provider| provider.name == name);
+    let found = state
+        .run(move |control| Ok(control.host.provider(&name)))
+        .await?;
     Ok(reply::json(
         StatusCode::OK,
         &found.ok_or_else(|| ApiError::not_found("provider"))?,

@@ -6,6 +6,7 @@ use super::*;
 /// path, and `t` the token of another tenant.
 const RULES: &str = "
     get whoami vot
+    get provider-names vot
     get providers vot
     get providers/{name} vot
     get tenants v

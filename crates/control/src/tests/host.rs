@@ -41,6 +41,14 @@ impl Host for TestHost {
         (0, Some(self.history.clone()))
     }
 
+    fn provider_names(&self) -> Vec<String> {
+        vec!["x".into()]
+    }
+
+    fn provider(&self, name: &str) -> Option<Provider> {
+        self.providers().pop().filter(|only| only.name == name)
+    }
+
     fn providers(&self) -> Vec<Provider> {
         vec![Provider {
             name: "x".into(),

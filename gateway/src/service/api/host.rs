@@ -209,6 +209,24 @@ impl Host for TenantHost {
         all
     }
 
+    fn provider_names(&self) -> Vec<String> {
+        let TenantPlugins { context, uploads } = self.plugins();
+        let is_usable = |name: &&str| matches!(uploads.provider(name, &*context), Some(Ok(_)));
+        let mut names = context.active.registry.provider_names();
+        names.extend(uploads.0.keys().map(String::as_str).filter(is_usable));
+        names.into_iter().map(str::to_owned).collect()
+    }
+
+    fn provider(&self, name: &str) -> Option<Provider> {
+        let TenantPlugins { context, uploads } = self.plugins();
+        Some(providers::describe(
+            match uploads.provider(name, &*context) {
+                Some(Ok(plugin)) => plugin.manifest().clone(),
+                _ => context.active.registry.manifest(name)?,
+            },
+        ))
+    }
+
     fn history(&self) -> (u64, Option<Location>) {
         self.recorder()
             .map(|recorder| recorder.location())
