@@ -6,12 +6,34 @@ cd "$(dirname "$0")/.."
 . scripts/install.sh
 
 target=${CARGO_TARGET_DIR:-target}
+
+# Installs SeaweedFS, an S3 server that checks signatures. Debian has no package of it.
+install_seaweedfs() {
+    version=4.18 build=hfc2019e_0 prefix=$(realpath -m "$target/seaweedfs")
+    if [ -x "$prefix/bin/weed" ] && [ -f "$prefix/conda-meta/seaweedfs-$version-$build.json" ]; then
+        say "SeaweedFS $version is already installed in $prefix"
+        return
+    fi
+    rm -rf "$prefix"
+    if command -v weed >/dev/null 2>&1; then
+        say "using $(command -v weed) as the S3 server; the tests are written for SeaweedFS $version"
+        return
+    fi
+    by_hand="put 'weed' from https://github.com/seaweedfs/seaweedfs/releases/tag/$version on the PATH, then try again"
+    [ "$(uname -sm)" = "Linux x86_64" ] || fail "the pinned build of SeaweedFS is for Linux on x86-64; $by_hand"
+    installer=$(command -v micromamba || command -v mamba || command -v conda) ||
+        fail "the tests need SeaweedFS; install micromamba, mamba or conda, or $by_hand"
+    say "installing SeaweedFS $version, which the tests use as an S3 server"
+    try "SeaweedFS $version (conda-forge)" "$installer" create -q -y -p "$prefix" \
+        --override-channels -c conda-forge "seaweedfs=$version=$build"
+}
+
 command -v redis-server >/dev/null 2>&1 || apt_install "which the tests use as a claim store" redis-server
 ls /usr/lib/postgresql/*/bin/initdb >/dev/null 2>&1 || command -v initdb >/dev/null 2>&1 ||
     apt_install "which the tests use as a database" postgresql
 PATH=$PATH:/usr/sbin command -v pgbouncer >/dev/null 2>&1 || apt_install "which the tests use as a connection pooler" pgbouncer
 command -v git >/dev/null 2>&1 || apt_install "which the tests of the CI scripts use" git
-command -v curl >/dev/null 2>&1 || apt_install "which the test of the onboarding guide uses" curl
+command -v curl >/dev/null 2>&1 || apt_install "which the tests of S3 and of the onboarding guide use" curl
 command -v openssl >/dev/null 2>&1 || apt_install "which the test of the onboarding guide uses" openssl
 pip_install tests/requirements.txt "$target/venv" "the AWS emulator, DuckDB and the Python example consumer's dependencies"
 npm_install docs/guides/consumers "$target/node" "the TypeScript example consumer's dependencies"
@@ -20,3 +42,4 @@ npm_install tests/applications "$target/applications" "the JavaScript test appli
 pip_install tests/management/requirements.txt "$target/management/venv" "the OpenAPI tools that test the management API"
 [ -n "${CHROMIUM:-}" ] || command -v chromium >/dev/null 2>&1 || apt_install "in which the console is tested" chromium
 npm_install tests/console "$target/console" "the browser driver and the accessibility checker"
+install_seaweedfs

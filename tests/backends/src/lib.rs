@@ -10,6 +10,7 @@ pub mod postgres;
 pub mod process;
 pub mod proxy;
 pub mod redis;
+pub mod s3;
 
 /// Finds a program that `make backends` installed, by searching for `venv/bin` in the directories above the running
 /// executable.
