@@ -17,7 +17,7 @@ help: ## List the targets
 setup: ## Install what the build needs in addition to cargo (safe to repeat)
 	@scripts/setup-build.sh
 
-backends: ## Install the servers that tests use: Redis, PostgreSQL, PgBouncer, DuckDB, an AWS emulator and Chromium
+backends: ## Install the servers that tests use: Redis, PostgreSQL, PgBouncer, DuckDB, an AWS emulator, SeaweedFS and Chromium
 	@scripts/setup-backends.sh
 
 build: setup ## Build the gateway with its providers, the worker and the demo (development profile, shared with the tests)
@@ -68,7 +68,7 @@ package-check: build ## Package the development build, check its contents, and s
 package-machine: package ## Install, upgrade and purge the packages in an empty Debian with systemd (needs root)
 	@infra/package/machine.sh $(TARGET)/package/*.deb $(TARGET)/package/*.tar.gz
 
-chaos: backends plugins ## Run the crash and fault tests for much longer: CHAOS_SEEDS=1000 CHAOS_REMOTE_SEEDS=60 CHAOS_ALIKE_SEEDS=2000 CHAOS_WORKER_SEEDS=10 CHAOS_SINGLE_SEEDS=30 CHAOS_PAYMENTS=10000 HERD_SECONDS=60 STOPPED_SECONDS=180
+chaos: backends plugins ## Run the crash and fault tests for much longer: CHAOS_SEEDS=1000 CHAOS_REMOTE_SEEDS=60 CHAOS_ALIKE_SEEDS=2000 CHAOS_WORKER_SEEDS=10 CHAOS_SINGLE_SEEDS=30 CHAOS_PAYMENTS=10000 HERD_SECONDS=60 STOPPED_SECONDS=180 OUTAGE_SECONDS=60
 	@CARGO_FLAGS="$(CARGO_FLAGS)" scripts/chaos.sh
 
 bench: backends plugins ## Measure throughput, latency and tenant isolation (release build; prints Markdown, writes JSON to target/bench)
@@ -84,6 +84,7 @@ bench: backends plugins ## Measure throughput, latency and tenant isolation (rel
 	@$(TARGET)/release/ladder single $(TARGET)/release/hookgate $(TARGET)/release/hookgate-worker
 	@$(TARGET)/release/ladder isolation $(TARGET)/release/hookgate
 	@$(TARGET)/release/ladder drain $(TARGET)/release/hookgate 1000000
+	@$(TARGET)/release/ladder large $(TARGET)/release/hookgate
 	@$(TARGET)/release/ladder history-ingest $(TARGET)/release/hookgate
 	@$(TARGET)/release/ladder history-search $(TARGET)/release/hookgate 1000000
 	@$(TARGET)/release/ladder control $(TARGET)/release/hookgate 10000

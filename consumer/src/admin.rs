@@ -23,8 +23,8 @@ use crate::breaker::Breaker;
 use crate::clock::wall_ms;
 use crate::destination::{Deliver, Destinations};
 use crate::error::StartError;
-use crate::history::WorkerHistory;
-use crate::parking::command::Command;
+use crate::parking::command::{Command, RelatedStores};
+use crate::parking::kept::KeptBodies;
 use crate::parking::{Parking, ParkingError};
 use crate::routing::Routing;
 use crate::routing::state::StoredPause;
@@ -60,6 +60,7 @@ impl<D: Deliver, P: Parking> Admin<D, P> {
                     destinations: listed(&work.destinations),
                     parking: Some(&*work.parking),
                     backlog: None,
+                    kept: None,
                     source: QUEUE,
                 };
                 routes.answer(&AdminAccess::default(), request).await
@@ -145,6 +146,7 @@ pub(crate) struct AdminRoutes<'a, P> {
     /// A relay has no parking store.
     pub parking: Option<&'a P>,
     pub backlog: Option<&'a BacklogRuntime>,
+    pub kept: Option<Arc<KeptBodies>>,
     /// The name of the event source in readiness messages, such as "the queue".
     pub source: &'static str,
 }
@@ -164,6 +166,7 @@ impl<'a, P: Parking> AdminRoutes<'a, P> {
             destinations: destinations.collect(),
             parking: Some(&work.parking),
             backlog: work.backlog.as_deref(),
+            kept: work.kept_bodies(),
             source: QUEUE,
         }
     }
@@ -215,7 +218,11 @@ impl<'a, P: Parking> AdminRoutes<'a, P> {
                 self.set_paused(&name, path == "/destinations/pause").await
             }
             (_, Some(parking)) => {
-                let answer = parked(parking, &self.telemetry.history, path, &body.to_bytes()).await;
+                let related = RelatedStores {
+                    history: self.telemetry.history.clone(),
+                    kept: self.kept.clone(),
+                };
+                let answer = parked(parking, &related, path, &body.to_bytes()).await;
                 answer.unwrap_or_else(|error| text(StatusCode::BAD_REQUEST, format!("{error}\n")))
             }
             (_, None) => not_found(),
@@ -299,19 +306,19 @@ fn authorize(access: &AdminAccess, head: &Parts) -> Result<bool, AccessDenied> {
 
 async fn parked(
     parking: &impl Parking,
-    history: &WorkerHistory,
+    related: &RelatedStores,
     path: &str,
     body: &[u8],
 ) -> serde_json::Result<AdminResponse> {
     let command = || serde_json::from_slice::<Command>(body);
     Ok(match path {
-        "/parked" => json(command()?.run_recorded(parking, history, wall_ms()).await),
-        "/parked/page" => json(command()?.page_at(parking, None, history, wall_ms()).await),
+        "/parked" => json(command()?.run_recorded(parking, related, wall_ms()).await),
+        "/parked/page" => json(command()?.page_at(parking, None, related, wall_ms()).await),
         "/parked/destination-page" => {
             let (destination, command): (String, Command) = serde_json::from_slice(body)?;
             json(
                 command
-                    .page_at(parking, Some(&destination), history, wall_ms())
+                    .page_at(parking, Some(&destination), related, wall_ms())
                     .await,
             )
         }

@@ -79,6 +79,7 @@ impl WorkerPlan {
             false => None,
         };
         problems.extend(parking);
+        problems.extend(self.check_payloads().await);
         problems.extend(self.check_destinations(retentions).await);
         problems
     }
@@ -98,8 +99,22 @@ impl WorkerPlan {
             dead_letter_retention,
             ..Horizon::ZERO
         };
+        problems.extend(self.check_payloads().await);
         problems.extend(self.check_destinations(Some(retentions)).await);
         problems
+    }
+
+    async fn check_payloads(&self) -> Option<Problem> {
+        let error = self
+            .payloads
+            .as_ref()?
+            .check(hookgate_payloads::KEPT)
+            .await
+            .err()?;
+        Some(Problem::error(
+            KeyPath::new(&["payloads"]),
+            error.to_string(),
+        ))
     }
 
     /// Warns if the queue's limits do not allow an event to wait for `retry.max_age`. With a backlog, events do not wait in the queue.

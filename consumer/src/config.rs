@@ -30,9 +30,10 @@ use std::path::Path;
 use hookgate_config::document::Document;
 use hookgate_config::problem::{KeyPath, Problem, Problems};
 use hookgate_config::secret::{ProcessEnvironment, SecretRef};
-use hookgate_net::aws::queue_region;
+use hookgate_net::aws::{AwsSettings, queue_region};
 use hookgate_net::proxy;
 use hookgate_net::proxy::Proxy;
+use hookgate_payloads::PayloadLocation;
 
 use crate::aws::AccessKey;
 use crate::backoff::Backoff;
@@ -77,8 +78,8 @@ pub(crate) enum Program {
 /// Reads a worker's configuration file, or the environment variable that `env:NAME` names. Blocks while secrets are
 /// fetched from AWS.
 ///
-/// [`Worker`] has no fields for `admin.token`, `admin.hosts`, `aws.proxy`, `queue.separate` and `[history]`. A file that
-/// sets them is rejected, so that they are never ignored by mistake.
+/// [`Worker`] has no fields for `admin.token`, `admin.hosts`, `aws.proxy`, `queue.separate`, `[history]` and `[payloads]`.
+/// A file that sets them is rejected, so that they are never ignored by mistake.
 pub fn load(path: &Path) -> Result<Loaded, Problems> {
     load_file(path, |file, loader| {
         let is_protected = file.admin.token.is_some() || !file.admin.hosts.is_empty();
@@ -96,6 +97,10 @@ pub fn load(path: &Path) -> Result<Loaded, Problems> {
         loader.refuse(
             KeyPath::new(&["history"]),
             file.history.as_ref().map(|_| what),
+        );
+        loader.refuse(
+            KeyPath::new(&["payloads"]),
+            file.payloads.as_ref().map(|_| what),
         );
         Some(only_worker(&file, loader)?.0)
     })
@@ -130,8 +135,23 @@ fn standalone(
         aws_proxy: loader.aws.proxy.clone(),
         declarations,
         separate_queues: separate_queues(&file.queue, loader),
+        payloads: payloads(file, loader),
         history: history::read_or_unavailable(file, loader),
     }))
+}
+
+fn payloads(file: &File, loader: &mut Loader<'_>) -> Option<PayloadLocation> {
+    let region = file
+        .queue
+        .region
+        .as_deref()
+        .or(file.queue.url.as_deref().and_then(queue_region));
+    let aws = AwsSettings {
+        region: region.map(str::to_owned).or(loader.aws.region.clone()),
+        ..loader.aws.clone()
+    };
+    let location = file.payloads.as_ref()?.location(loader.directory, aws);
+    location.map_err(|problem| loader.add(problem)).ok()
 }
 
 /// Reads the keys `url` and `dead_letters` of the table `at`.
@@ -394,6 +414,11 @@ fn databases_with_schema(file: &File) -> impl Iterator<Item = &String> {
 }
 
 fn refuse_unused(file: &File, loader: &mut Loader<'_>) {
+    let is_unused = file.outbox.is_some() && file.payloads.is_some();
+    loader.refuse(
+        KeyPath::new(&["payloads"]),
+        is_unused.then_some("a relay has no payload store\nhint: remove this section"),
+    );
     if file.outbox.is_some() && file.history.is_some() {
         loader.error(
             KeyPath::new(&["history"]),

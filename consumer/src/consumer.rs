@@ -3,6 +3,8 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use hookgate_net::aws::AwsSettings;
+use hookgate_payloads::PayloadLocation;
 use hookgate_process::signals::StopSignals;
 use tokio_postgres::Transaction;
 use tokio_util::sync::CancellationToken;
@@ -20,7 +22,7 @@ use crate::outcome::Failure;
 use crate::parking::FINISHED;
 use crate::postgres::{DatabaseSettings, schema_name};
 use crate::route::Route;
-use crate::worker::{PARKING, ParkingSettings, StartError, Worker};
+use crate::worker::{PARKING, ParkingSettings, StartError, Worker, WorkerOptions};
 
 /// Consumes one queue and calls a handler for each event.
 ///
@@ -77,6 +79,9 @@ pub struct Consumer {
     /// The address of the admin listener, which serves health checks, metrics and `hookgate-worker` commands. By
     /// default, no listener is started.
     pub admin: Option<SocketAddr>,
+    /// The gateway's payload store: a directory, or `s3://BUCKET/PREFIX`. By default there is none, and events that are too
+    /// large for the queue are parked.
+    pub payloads: Option<String>,
 }
 
 impl Consumer {
@@ -95,6 +100,7 @@ impl Consumer {
             breaker: breaker::Limits::default(),
             parking: ParkingSettings::File(PARKING.into()),
             admin: None,
+            payloads: None,
         }
     }
 
@@ -191,6 +197,10 @@ impl Consumer {
         if let ParkingSettings::Database(database) = &mut self.parking {
             check_database(database)?;
         }
+        let options = WorkerOptions {
+            payloads: self.payload_location()?,
+            ..WorkerOptions::default()
+        };
         let queue = |url: &str| {
             QueueSettings::at(url, self.limits.visibility).with(self.region.clone(), None)
         };
@@ -210,12 +220,40 @@ impl Consumer {
             destinations: [(self.name, destination)].into(),
         };
         let stop = CancellationToken::new();
-        let mut running = Box::pin(worker.run(stop.clone(), drop));
+        let mut running = Box::pin(worker.with_options(options).run(
+            stop.clone(),
+            drop,
+            |_| async {},
+        ));
         tokio::select! {
             ended = &mut running => return ended,
             () = shutdown => stop.cancel(),
         }
         running.await
+    }
+
+    fn payload_location(&self) -> Result<Option<PayloadLocation>, StartError> {
+        let region = self
+            .region
+            .as_deref()
+            .or(hookgate_net::aws::queue_region(&self.url))
+            .map(str::to_owned);
+        let location = self
+            .payloads
+            .as_deref()
+            .map(|text| match text.contains("://") {
+                true => PayloadLocation::in_s3(
+                    text,
+                    AwsSettings {
+                        region,
+                        ..AwsSettings::default()
+                    },
+                ),
+                false => Ok(PayloadLocation::Directory(text.into())),
+            });
+        location
+            .transpose()
+            .map_err(|wrong| StartError::Setting("payloads", wrong))
     }
 
     fn check(&self) -> Result<(), StartError> {

@@ -280,7 +280,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
             (pending.count, pending.waited) =
                 (pending.count - 1, pending.waited + started.elapsed());
             if let Some(Ok(ended)) = ended {
-                work.telemetry.history.flush().await;
+                work.telemetry.history.flush_event(event).await;
                 failpoint::here(failpoint::BEFORE_ACKNOWLEDGE);
                 let deletion = self.cut.run_until_cancelled(lease.acknowledge(event));
                 let is_deleted = deletion.await == Some(true);

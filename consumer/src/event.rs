@@ -29,7 +29,11 @@ impl Event {
     /// Creates an event from a received queue message.
     pub fn new(mut message: Message, body: String, sequence: &str, receives: u32) -> Self {
         message.body = bytes::Bytes::new();
-        let effect = match Received::read(&message) {
+        // Only the worker may name a copy, because it deletes that copy later.
+        message
+            .attributes
+            .retain(|(name, _)| name != hookgate_payloads::KEPT_ATTRIBUTE);
+        let effect = match Received::read_unresolved(&message) {
             Ok(received) => received.effect().into_owned(),
             // The gateway did not write this message. It will be parked and identified by its deduplication id.
             Err(_) => message.deduplication_id.clone(),
@@ -52,6 +56,11 @@ impl Event {
     /// Returns the approximate memory usage in bytes.
     pub fn size(&self) -> usize {
         self.message.size() + self.body.len()
+    }
+
+    /// Returns whether the body is a pointer to the payload store.
+    pub(crate) fn is_large(&self) -> bool {
+        self.message.object().is_some()
     }
 
     /// Returns the idempotency key, which identifies the event across receives.
@@ -82,7 +91,12 @@ impl Event {
     /// Returns when the gateway received the event, in milliseconds since the Unix epoch. Returns `None` if the message
     /// is not in the gateway's format.
     pub fn received_at(&self) -> Option<u64> {
-        Some(Received::read(&self.message).ok()?.context.received_at)
+        Some(
+            Received::read_unresolved(&self.message)
+                .ok()?
+                .context
+                .received_at,
+        )
     }
 
     /// Returns a copy of the message that includes the body, for use with [`Self::read`].

@@ -48,6 +48,10 @@ pub const BACKLOG: &[&str] = &[
     BEFORE_RELEASE,
     AFTER_REROUTE,
 ];
+/// After a large event's body has been copied, but before its backlog entry or parked event is written.
+pub const AFTER_KEEP: &str = "after-keep";
+/// After a large event's record has been removed, but before its copy of the body is deleted.
+pub const BEFORE_UNKEEP: &str = "before-unkeep";
 
 /// The names of all fail points that are not in [`BACKLOG`].
 pub const ALL: [&str; 11] = [

@@ -56,7 +56,7 @@ impl WorkerHistory {
     /// Calls `step` unless the history is off or the message is not in the gateway's format.
     fn record(&self, event: &Event, step: impl FnOnce(&Received<'_>) -> Step) {
         if self.0.is_enabled()
-            && let Ok(received) = Event::read(&event.message)
+            && let Ok(received) = Received::read_unresolved(&event.message)
         {
             self.0.step(&received, step(&received));
         }
@@ -169,6 +169,13 @@ impl WorkerHistory {
     }
 
     /// Waits up to a second for the earlier records. An event is removed from the queue or a backlog only after this.
+    pub async fn flush_event(&self, event: &Event) {
+        if self.0.is_enabled() {
+            Box::pin(self.0.flush_event(&event.message)).await;
+        }
+    }
+
+    /// Like [`Self::flush_event`], without waiting for the body of a large event.
     pub async fn flush(&self) {
         if self.0.is_enabled() {
             Box::pin(self.0.flush()).await;

@@ -33,8 +33,8 @@ pub use parking::{ParkingHandle, StoredDestination};
 /// The tables of the worker's sections.
 pub mod tables {
     pub use crate::config::file::{
-        Database, Destination, History, Horizon, Parking, Retry, Route, Tenant, WorkerTable,
-        is_worker_table,
+        Database, Destination, History, Horizon, Parking, Payloads, Retry, Route, Tenant,
+        WorkerTable, is_worker_table,
     };
 }
 

@@ -80,6 +80,7 @@ impl Relay {
                     destinations: admin::listed(&relay.destinations),
                     parking: None,
                     backlog: None,
+                    kept: None,
                     source: "the database",
                 };
                 routes.answer(&relay.access, request).await

@@ -135,6 +135,10 @@ impl Reloader {
                     || now.separate != self.fixed.separate,
             ),
             ("[parking]", has_other_parking),
+            (
+                "[payloads]",
+                self.worker.has_other_payloads(&loaded.settings.plan),
+            ),
             ("[admin]", now.admin != self.fixed.admin),
         ] {
             if differs {

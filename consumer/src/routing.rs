@@ -5,12 +5,13 @@ pub(crate) mod tenant;
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use hookgate_config::problem::KeyPath;
 use hookgate_message::Received;
 use rpds::HashTrieMapSync;
+use tokio::sync::Semaphore;
 
 use crate::backoff::Backoff;
 use crate::destination::{Deliver, Destination, Destinations};
@@ -42,6 +43,8 @@ pub(crate) struct ActiveDestination<D> {
     last_failure: Mutex<Option<(u64, String)>>,
     pub load: DestinationLoad,
     pub stored_pause: StoredPause,
+    /// Its share of the memory for large bodies, with one permit for each byte.
+    pub large_memory: OnceLock<Semaphore>,
 }
 
 impl<D> ActiveDestination<D> {
@@ -91,6 +94,7 @@ pub(crate) fn activate<D>(
             last_failure: Mutex::default(),
             load: DestinationLoad::default(),
             stored_pause: StoredPause::default(),
+            large_memory: OnceLock::new(),
         };
         (name, Arc::new(active))
     });

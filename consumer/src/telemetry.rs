@@ -150,6 +150,7 @@ pub struct Telemetry {
     parking_outage: OutageLog,
     pub(crate) queue_outage: OutageLog,
     pub(crate) history: WorkerHistory,
+    pub(crate) payload_errors: Counter,
 }
 
 impl Default for Telemetry {
@@ -192,11 +193,17 @@ impl Telemetry {
             parking_outage: OutageLog::new(Arc::new(SystemClock)),
             queue_outage: OutageLog::new(Arc::new(SystemClock)),
             history: WorkerHistory(recorder),
+            payload_errors: Counter::default(),
         };
         all.register();
         all.register_http();
         all.register_outbox();
         all.register_reloads();
+        all.registry.register(
+            "payload_errors",
+            "Operations on the payload store that failed",
+            all.payload_errors.clone(),
+        );
         all.backlog.register(&mut all.registry);
         all.replays.register(&mut all.registry);
         all
@@ -468,6 +475,11 @@ impl Telemetry {
     /// Counts an event of this size as held in memory if `sign` is 1, or as no longer held if it is -1.
     pub(crate) fn add_in_flight(&self, sign: i64, bytes: usize) {
         self.in_flight.inc_by(sign);
+        self.add_bytes(sign, bytes);
+    }
+
+    /// Like [`Self::add_in_flight`], for the body of a large event.
+    pub(crate) fn add_bytes(&self, sign: i64, bytes: usize) {
         self.bytes
             .inc_by(sign * i64::try_from(bytes).unwrap_or(i64::MAX));
     }

@@ -12,6 +12,7 @@ mod age_record;
 mod attempts;
 pub(crate) mod backlog;
 mod delivery;
+pub(crate) mod large;
 mod message;
 pub(crate) mod rate;
 mod reload;
@@ -19,6 +20,7 @@ mod replay;
 mod sequence;
 pub(crate) mod tenants;
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -30,9 +32,11 @@ use tokio_util::sync::CancellationToken;
 
 use crate::backoff::Backoff;
 use crate::breaker::Breaker;
+use crate::broker::REST;
 use crate::destination::{Deliver, Destinations};
 use crate::event::Event;
 use crate::limits::Limits;
+use crate::parking::kept::KeepError;
 use crate::parking::{FailureRecord, ParkedEvent, Parking, ParkingError};
 use crate::route::Route;
 use crate::routing::Routing;
@@ -102,6 +106,8 @@ pub(crate) struct Processor<D, P> {
     pub parking: Arc<P>,
     /// `None` if the parking store has no backlog.
     pub backlog: Option<Arc<BacklogRuntime>>,
+    /// `None` without a payload store.
+    pub large: Option<large::LargeBodies>,
     pub telemetry: Arc<Telemetry>,
     /// Cancelled to start shutdown. It interrupts waiting, but not attempts in progress.
     pub stop: CancellationToken,
@@ -121,6 +127,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
             refresh: OnceLock::new(),
             backlog: BacklogRuntime::of(&*work.parking, limits),
             parking: work.parking,
+            large: None,
             telemetry: work.telemetry,
             stop: work.stop,
         }
@@ -280,6 +287,27 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
                     return Ok(answer);
                 }
                 Err(error) => self.parking_failed(key, hold, error).await?,
+            }
+        }
+    }
+
+    /// Like [`Self::keep`], with the retries of [`Self::insist`].
+    async fn keep_held<'a>(
+        &self,
+        event: &'a Event,
+        hold: &impl WorkLease,
+    ) -> Result<Cow<'a, Event>, WorkError> {
+        loop {
+            match self.keep(event).await {
+                Ok(kept) => return Ok(kept),
+                Err(KeepError::Parking(error)) => {
+                    self.parking_failed(event.group(), hold, error).await?;
+                }
+                Err(KeepError::Payloads(_)) => hold
+                    .over()
+                    .run_until_cancelled(sleep(REST))
+                    .await
+                    .ok_or(WorkError::Stopping)?,
             }
         }
     }

@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use hookgate_history::HistorySettings;
 use hookgate_net::proxy::Proxy;
+use hookgate_payloads::PayloadLocation;
 use hookgate_process::admin::AdminAccess;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -62,6 +63,7 @@ pub(crate) struct WorkerOptions {
     pub declarations: BTreeMap<String, Declaration>,
     pub separate_queues: Vec<(QueueSettings, Option<QueueSettings>)>,
     pub history: Option<HistorySettings>,
+    pub payloads: Option<PayloadLocation>,
 }
 
 /// A worker that runs as a program of its own: it has its own admin listener, and reaches its queue over the network.
@@ -95,6 +97,7 @@ impl<D: Deliver> Worker<D> {
                 ),
                 limits: self.limits,
                 parking: self.parking,
+                payloads: options.payloads,
                 aws_proxy: options.aws_proxy.clone(),
             },
             queues: RemoteQueues {

@@ -73,7 +73,7 @@ pub enum BackupError {
 
 impl BackupError {
     /// Returns a function that adds `path` to an I/O error.
-    fn at(path: &Path) -> impl Fn(io::Error) -> Self {
+    pub(crate) fn at(path: &Path) -> impl Fn(io::Error) -> Self {
         move |reason| Self::File {
             path: path.to_owned(),
             reason,

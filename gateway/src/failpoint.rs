@@ -26,3 +26,13 @@ pub const BEFORE_RELEASE: &str = "before-release";
 pub const BEFORE_ANSWER: &str = "before-answer";
 /// After part of the response is sent.
 pub const INSIDE_ANSWER: &str = "inside-answer";
+/// After a large body is stored, but before its event is claimed.
+pub const AFTER_UPLOAD: &str = "after-upload";
+/// Before an event is written to the spill.
+pub const BEFORE_SPILL: &str = "before-spill";
+/// After an event is written to the spill, but before the response.
+pub const AFTER_SPILL: &str = "after-spill";
+/// After a spilled event is read, but before it is claimed.
+pub const BEFORE_UNSPILL: &str = "before-unspill";
+/// After a spilled event's claim is accepted, but before its object is deleted.
+pub const AFTER_UNSPILL: &str = "after-unspill";

@@ -8,6 +8,7 @@ mod budget;
 pub mod client;
 mod connection_log;
 mod ingress;
+mod objects;
 mod peers;
 pub mod recorder;
 mod response_body;
@@ -45,7 +46,7 @@ pub use ingress::{Ingress, route};
 /// The maximum number of concurrent streams on an HTTP/2 connection.
 const MAX_STREAMS: u32 = 128;
 /// The HTTP/2 flow control window of a connection, in bytes. It is small because buffered data is not charged to the
-/// memory budget. All bodies are read immediately, and half of this window in transit is enough for 2 MB/s at a
+/// memory budget. Most bodies are read immediately, and half of this window in transit is enough for 2 MB/s at a
 /// round-trip time of 100 ms.
 const CONNECTION_WINDOW: u32 = 512 << 10;
 /// The HTTP/2 flow control window of one stream, in bytes. It is smaller than the connection's window, so that a stream

@@ -26,6 +26,7 @@
 //! | `backup` | copies the embedded stores for `hookgate backup` |
 //! | [`inspect`] | the trait for checking a live store or queue |
 //! | [`pressure`] | decides from queue depth and local load whether new events are accepted |
+//! | [`spill`] | the index of the events that wait in the payload store |
 //! | [`readiness`] | the state that `/readyz` reports |
 //! | [`providers`] | loads the built-in providers and the plugin directory |
 //! | [`tenants`] | the current snapshot of all sources and their tenants' quotas, read without a lock |
@@ -52,7 +53,7 @@
 //! http
 //! pipeline backup
 //! rejects
-//! outcome tenants pressure
+//! outcome tenants pressure spill
 //! embedded providers
 //! backend telemetry
 //! store queue
@@ -63,7 +64,7 @@
 //!
 //! A claim is an event's record in the claim store. The gateway that creates it owns it for a limited time, the lease.
 //!
-//! 1. An event gets a 2xx response only after it is durably in the queue. Handshakes carry no event.
+//! 1. An event gets a 2xx response only after it is durably in the queue or the spill. Handshakes carry no event.
 //! 2. No matter when the process dies, the provider's next delivery is a true duplicate, takes the claim over, or gets
 //!    a response that asks for a retry.
 //! 3. Within the queue's deduplication window, there is one message per event and generation. The generation increases
@@ -94,6 +95,7 @@ pub mod queue;
 pub mod readiness;
 pub mod rejects;
 pub mod service;
+pub mod spill;
 pub mod store;
 pub mod telemetry;
 pub mod tenants;

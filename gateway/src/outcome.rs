@@ -13,7 +13,7 @@ use crate::telemetry::OutcomeLabel;
 /// The result of processing a delivery.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outcome {
-    /// The event's message is durably stored in the queue.
+    /// The event's message is durably stored in the queue or in the spill.
     Accepted(Response),
     /// The event was accepted earlier. Contains the response that the first delivery received.
     Duplicate(Response),
@@ -56,6 +56,8 @@ pub enum OverloadLimit {
     Rate,
     /// The tenant's `max_backlog`.
     Backlog,
+    /// The tenant's `max_spill`.
+    Spill,
 }
 
 impl OverloadLimit {
@@ -65,6 +67,7 @@ impl OverloadLimit {
             Self::Pressure => "pressure",
             Self::Rate => "rate",
             Self::Backlog => "backlog",
+            Self::Spill => "spill",
         }
     }
 }
@@ -95,6 +98,14 @@ impl Outcome {
             Self::Unavailable => OutcomeLabel::Unavailable,
             Self::PluginSlow | Self::PluginFault => OutcomeLabel::PluginFault,
         }
+    }
+
+    /// Returns whether an authenticated event with this outcome could be queued later.
+    pub fn can_spill(&self) -> bool {
+        matches!(
+            self,
+            Self::InFlight | Self::Overloaded { .. } | Self::Unavailable
+        )
     }
 
     /// Returns the outcome for another delivery of the same event that was waiting for this one.

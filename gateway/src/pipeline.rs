@@ -7,6 +7,8 @@
 //! - Otherwise the pipeline claims the event (becomes its owner in the claim store), enqueues the message, responds to
 //!   the sender, and settles the claim (records that the message is in the queue).
 //!
+//! With a payload store, a large body is stored there first, and an event that cannot be queued now can be spilled.
+//!
 //! From the claim onward, the work on a delivery owns its share of the memory budget, and a graceful shutdown waits for
 //! it. The connection's task polls that work while it waits for the outcome. Closing the connection cancels nothing,
 //! because the work then continues in a separate task.
@@ -23,11 +25,13 @@ mod authenticate;
 mod detached;
 mod history;
 mod identify;
+mod large;
 mod offload;
 mod outages;
 mod reject_log;
 mod settler;
 mod singleflight;
+mod spill;
 mod timing;
 mod two_step;
 mod unstable_ids;
@@ -38,9 +42,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
+use futures_util::FutureExt as _;
 use governor::{DefaultKeyedRateLimiter, Quota, RateLimiter};
 use hookgate_history::Recorder;
+use hookgate_message::ObjectDigest;
 use hookgate_net::circuit_breaker::CircuitBreaker;
+use hookgate_payloads::PayloadStore;
 use hookgate_process::clock::{SharedClock, millis};
 use tokio::time::{Instant, timeout};
 use tokio_util::task::TaskTracker;
@@ -55,6 +62,7 @@ use crate::inspect::Retention;
 use crate::outcome::Outcome;
 use crate::pressure::{self, Pressure};
 use crate::rejects::RejectLog;
+use crate::spill::SpillIndex;
 use crate::store::{
     Claim, ClaimState, ClaimToken, ContentDigests, Grant, RECORD_VERSION, whole_seconds_up,
 };
@@ -62,7 +70,7 @@ use crate::telemetry::{SharedTelemetry, target};
 use crate::tenants::{SameIdPolicy, Source, Tenants};
 use detached::DetachOnDrop;
 use identify::AuthenticatedDelivery;
-use offload::OffloadPool;
+use offload::{OffloadPool, blocking};
 use outages::BackendOutages;
 use settler::PendingSettlements;
 use singleflight::{FlightRole, LeaderGuard, LeaderHandle, LeaderId, LeaderProgress, SingleFlight};
@@ -71,7 +79,7 @@ use unstable_ids::RecentBodies;
 pub use timing::Timing;
 
 /// A resource that a delivery holds until its task ends, such as its share of the memory budget.
-pub type DeliveryResource = Box<dyn Send + Sync>;
+pub type DeliveryResource = Arc<dyn Send + Sync>;
 
 /// The state that all deliveries share, and the entry point of the pipeline.
 pub struct Gateway<B> {
@@ -96,6 +104,9 @@ pub struct Gateway<B> {
     pub rejects: RejectLog,
     /// Records deliveries and events, once it has been configured.
     pub history: Recorder,
+    /// The store for large bodies and the spill, if there is one.
+    pub payloads: Option<Arc<PayloadStore>>,
+    spill: SpillIndex,
     recent: RecentBodies,
     /// The per-source rate limit on handshakes (a provider's endpoint verification requests), which anyone can send.
     handshakes: DefaultKeyedRateLimiter<(Name, Name)>,
@@ -134,6 +145,7 @@ impl Default for QueueLimits {
 }
 
 /// An authenticated event on its way into the queue.
+#[derive(Clone)]
 struct PendingEvent {
     source: Arc<Source>,
     delivery: Arc<Delivery>,
@@ -158,8 +170,20 @@ struct PendingEvent {
     response: Response,
     ttl: Duration,
     deadline: Instant,
+    /// Set for a large or spilled event, whose message is not built from the request for each attempt.
+    prepared: Option<Arc<PreparedMessage>>,
     _hold: DeliveryResource,
 }
+
+/// A message that was built before the event's claim.
+struct PreparedMessage {
+    message: Message,
+    /// The digest of the body, if the queue may need a pointer to it.
+    object: Option<ObjectDigest>,
+}
+
+/// How long a large body may wait for a plugin thread.
+const LARGE_PLUGIN_WAIT: Duration = Duration::from_secs(30);
 
 /// The result of one pipeline step.
 enum StepResult {
@@ -189,6 +213,8 @@ impl<B: Backend> Gateway<B> {
             clock_is_wrong: AtomicBool::new(false),
             rejects: RejectLog::new(history.clone()),
             history,
+            payloads: None,
+            spill: SpillIndex::default(),
             recent: RecentBodies::default(),
             handshakes: RateLimiter::keyed(HANDSHAKES),
             tenants: ArcSwap::default(),
@@ -213,8 +239,39 @@ impl<B: Backend> Gateway<B> {
     /// # Cancel safety
     ///
     /// If the future is dropped before the event is claimed, nothing has been written. If it is dropped later, the work
-    /// continues in a separate task.
+    /// continues in a separate task. For a source that spills, the work always continues.
     pub async fn deliver(
+        self: &Arc<Self>,
+        source: &Arc<Source>,
+        delivery: Arc<Delivery>,
+        arrived: Instant,
+        hold: DeliveryResource,
+    ) -> Outcome {
+        if !source.policy.spills {
+            return self.process(source, delivery, arrived, hold).await;
+        }
+        // A sender that has disconnected will not send the event again.
+        let (gateway, source) = (Arc::clone(self), Arc::clone(source));
+        let outcome =
+            self.detached(async move { gateway.process(&source, delivery, arrived, hold).await });
+        outcome.await.unwrap_or(Outcome::Unavailable)
+    }
+
+    /// Runs `work` to its end even if the result is no longer awaited. A graceful shutdown waits for it. The result is `None`
+    /// after a panic.
+    fn detached<T: Send + 'static>(
+        &self,
+        work: impl Future<Output = T> + Send + 'static,
+    ) -> impl Future<Output = Option<T>> {
+        let (sender, result) = tokio::sync::oneshot::channel();
+        let work = DetachOnDrop::new(
+            self.tasks
+                .track_future(work.map(|output| drop(sender.send(output)))),
+        );
+        work.then(|()| result).map(Result::ok)
+    }
+
+    async fn process(
         self: &Arc<Self>,
         source: &Arc<Source>,
         delivery: Arc<Delivery>,
@@ -227,7 +284,13 @@ impl<B: Backend> Gateway<B> {
                 return self.not_now(source, &delivery, "source-unavailable", &unavailable.reason);
             }
         };
-        let deadline = arrived + source.policy.answer_deadline;
+        // Reading a large body alone may take longer than the response deadline, which therefore starts afterwards.
+        let is_large = self.payloads.is_some() && delivery.body.len() > MAX_MESSAGE;
+        let deadline = if is_large {
+            Instant::now() + LARGE_PLUGIN_WAIT
+        } else {
+            arrived + source.policy.answer_deadline
+        };
         let (event, verified) = match self.authenticate(source, ready, &delivery, deadline).await {
             Ok(authenticated) => authenticated,
             Err(outcome) => return outcome,
@@ -236,11 +299,24 @@ impl<B: Backend> Gateway<B> {
             delivery,
             event,
             verified,
-            arrived,
+            arrived: if is_large { Instant::now() } else { arrived },
             hold,
         };
-        match self.identify(source, ready, authenticated) {
-            Ok(work) => self.join(source, work).await,
+        let identified = if is_large {
+            let (gateway, source) = (Arc::clone(self), Arc::clone(source));
+            let identify = move || {
+                gateway.identify(
+                    &source,
+                    source.state.as_ref().map_err(|_| Outcome::Unavailable)?,
+                    authenticated,
+                )
+            };
+            Box::pin(blocking(identify)).await.flatten()
+        } else {
+            self.identify(source, ready, authenticated)
+        };
+        match identified {
+            Ok(work) => self.join_or_spill(source, work).await,
             Err(outcome) => outcome,
         }
     }
@@ -253,9 +329,14 @@ impl<B: Backend> Gateway<B> {
     }
 
     /// Processes the event. If another delivery of the same event is already in flight in this process, shares that
-    /// delivery's outcome instead.
-    async fn join(self: &Arc<Self>, source: &Source, work: PendingEvent) -> Outcome {
-        let (deadline, id) = (work.deadline, self.recorded_id(&work));
+    /// delivery's outcome instead. Waits for the outcome until `deadline`.
+    async fn join(
+        self: &Arc<Self>,
+        source: &Source,
+        work: PendingEvent,
+        deadline: Instant,
+    ) -> Outcome {
+        let id = self.recorded_id(&work);
         loop {
             let (place, outcome) = match self.running.enter(&work.who()) {
                 FlightRole::Follower(other) if is_apart(&work, &other) => {
@@ -359,8 +440,22 @@ impl<B: Backend> Gateway<B> {
         grant: &Grant,
         is_late: bool,
     ) -> Result<Message, Outcome> {
-        let message = work.envelope(grant, is_late).message();
-        match message.check(self.queue_limits.load().max_message) {
+        let (envelope, limit) = (
+            work.envelope(grant, is_late),
+            self.queue_limits.load().max_message,
+        );
+        let message = match work.prepared.as_deref().zip(self.payloads.as_ref()) {
+            None => envelope.message(),
+            Some((prepared, store)) => {
+                match (envelope.update(prepared.message.clone()), &prepared.object) {
+                    (message, Some(object)) if message.size() > limit => {
+                        store.pointer(message, object)
+                    }
+                    (message, _) => message,
+                }
+            }
+        };
+        match message.check(limit) {
             Ok(()) => Ok(message),
             Err(error) => {
                 tracing::warn!(target: target::PIPELINE, %error, "not sent");
@@ -388,7 +483,7 @@ impl<B: Backend> Gateway<B> {
             token,
             lease_until: 0,
             first_at: grant.first_at,
-            accepted_at: Some(now),
+            accepted_at: Some(work.time(now)),
             generation: grant.generation,
             group: grant.group.clone(),
             queue: grant.queue.clone(),
@@ -422,6 +517,15 @@ impl PendingEvent {
         }
     }
 
+    /// Returns the time by which the delivery is judged to be a duplicate. Time in the spill does not count.
+    fn time(&self, now: u64) -> u64 {
+        if self.flags.spilled {
+            self.delivery.received_at
+        } else {
+            now
+        }
+    }
+
     /// Returns the send parameters for the first owner of an event.
     fn first_grant(&self, queue: &str, now: u64) -> Grant {
         Grant {
@@ -451,7 +555,7 @@ impl PendingEvent {
                 self.by_content.then_some(grant.first_at),
             ),
             flags: Flags {
-                possible_duplicate: is_late,
+                possible_duplicate: is_late || self.flags.possible_duplicate,
                 ..self.flags
             },
             signature_headers: ready.map_or(&[], |ready| &ready.signature_headers),

@@ -13,6 +13,7 @@ mod compilers;
 mod consumers;
 mod history;
 mod monitor;
+mod payloads;
 mod process_limits;
 mod reload;
 mod serving;
@@ -26,6 +27,7 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use hookgate_consumer::hosted::ParkingHandle;
+use hookgate_payloads::PayloadStore;
 use hookgate_plugin_host::SandboxError;
 use hookgate_plugin_host::keys::KeyCache;
 use hookgate_process::admin::AdminAccess;
@@ -240,10 +242,17 @@ async fn open_backends(
     Ok((opened, look))
 }
 
-/// Applies the settings of the history and of backpressure to a new gateway.
+/// Applies the settings of the history, the payload store and backpressure to a new gateway.
 fn configure(gateway: &mut Gateway<Backends>, loaded: &LoadedConfig, fetched: &AwsEnvironment) {
     let settings = &loaded.settings;
     history::configure(&gateway.history, loaded, fetched);
+    // In the worker role the gateway's queue is in memory, and must not receive the spill.
+    let payloads = settings
+        .payloads
+        .clone()
+        .filter(|_| settings.role != Role::Worker);
+    gateway.payloads = payloads
+        .map(|location| PayloadStore::new(location, gateway.telemetry.payloads.errors.clone()));
     gateway.pressure.limit(settings.pressure.clone());
     for queue in settings.backend.queue.separate() {
         gateway.pressure.add_queue(&queue.name, &queue.tenants);

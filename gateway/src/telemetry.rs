@@ -7,6 +7,7 @@
 mod consumers;
 mod labels;
 mod log_limit;
+mod payloads;
 mod registry;
 mod source;
 pub mod target;
@@ -79,6 +80,7 @@ pub struct Telemetry {
     consumers: consumers::ConsumerMetrics,
     history: RecorderMetrics,
     control: ControlMetrics,
+    pub(crate) payloads: payloads::PayloadMetrics,
     sources_unavailable: Gauge,
     sources_forgeable: Gauge,
     steps: [Histogram; Step::ALL.len()],

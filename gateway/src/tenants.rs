@@ -108,10 +108,11 @@ impl Tenants {
         self.by_tenant
             .keys()
             .chain(self.managed.keys())
-            .filter_map(|tenant| Some((tenant, self.quota(tenant)?)))
+            .filter_map(|tenant| Some((tenant, &**self.quota(tenant)?)))
     }
 
-    fn quota(&self, tenant: &Name) -> Option<&TenantQuota> {
+    /// Returns the quota of a tenant that has a source.
+    pub fn quota(&self, tenant: &Name) -> Option<&Arc<TenantQuota>> {
         Some(&self.tenant(tenant.as_str())?.values().next()?.quota)
     }
 
@@ -264,6 +265,10 @@ pub struct SourcePolicy {
     pub redelivery_after: Option<Duration>,
     /// The source's settings for the history.
     pub history: SourceHistory,
+    /// The maximum size of a request body, if it differs from `server.max_body`.
+    pub max_body: Option<usize>,
+    /// Whether an event that cannot be queued now is spilled.
+    pub spills: bool,
 }
 
 /// A source's settings for the history.
@@ -284,6 +289,16 @@ pub enum ClaimOutage {
     Reject,
     /// Send the event without a claim, flagged as a possible duplicate, and settle it when the store has recovered.
     Forward,
+}
+
+/// How to handle an authenticated event that cannot be queued now.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum OverloadPolicy {
+    /// Ask the provider to retry.
+    Reject,
+    /// Write the event to the payload store, and queue it later.
+    Spill,
 }
 
 /// How to handle an authenticated event that has no id.

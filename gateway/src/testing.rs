@@ -99,6 +99,8 @@ pub(crate) fn policy() -> SourcePolicy {
         claim_ttl_follows_queue: false,
         claim_outage: ClaimOutage::Reject,
         redelivery_after: None,
+        max_body: None,
+        spills: false,
         history: crate::tenants::SourceHistory::default(),
     }
 }

@@ -34,6 +34,8 @@ pub(super) fn run(config: &Path, out: &mut dyn Write) -> Result<(), CommandError
     );
     let text =
         text + &gateway::history_section(&config.with_file_name(GATEWAY)).unwrap_or_default();
+    let text =
+        text + &gateway::payloads_section(&config.with_file_name(GATEWAY)).unwrap_or_default();
     for file in starter::write(config, &text, &[("app.key", &secret)]).map_err(failed)? {
         writeln!(out, "{file}").map_err(failed)?;
     }

@@ -4,6 +4,7 @@
 
 mod destination;
 mod history;
+mod payloads;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -25,6 +26,7 @@ use crate::worker::PARKING;
 pub use destination::Destination;
 pub(super) use destination::{BasicAuth, Merge, OAuth2, StatusEntry, pem_reference};
 pub use history::History;
+pub use payloads::Payloads;
 
 /// Deserializes a duration or size. Appends `unit` first if `is_bare` says that the string may omit its unit.
 fn quantity<'de, D: Deserializer<'de>, Q: DeserializeOwned>(
@@ -69,6 +71,7 @@ pub(super) struct File {
     pub databases: BTreeMap<String, Database>,
     pub horizon: Horizon,
     pub history: Option<History>,
+    pub payloads: Option<Payloads>,
     pub outbox: Option<Outbox>,
     pub aws: Aws,
     pub reload: Reload,
@@ -169,7 +172,8 @@ pub fn is_worker_table(keys: &[&str]) -> bool {
             is_worker_table(owned)
         }
         [
-            "parking" | "retry" | "destinations" | "databases" | "horizon" | "history" | "tenants",
+            "parking" | "retry" | "destinations" | "databases" | "horizon" | "history" | "payloads"
+            | "tenants",
         ]
         | ["destinations" | "databases" | "tenants", _]
         | [

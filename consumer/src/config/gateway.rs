@@ -1,6 +1,6 @@
 //! Configures a worker for `--to`, which delivers every event in a gateway's queue to one URL without a `worker.toml`.
 //!
-//! Only the keys of `hookgate.toml` that locate the queue and the history are read. The gateway validates the other keys.
+//! Only the keys of `hookgate.toml` that locate the queue, the history and the payload store are read.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -16,7 +16,7 @@ use hookgate_net::aws::{AwsSettings, queue_region};
 use hookgate_net::forward::RequestMode;
 use serde::Deserialize;
 
-use super::file::{Database, Destination, File, History, Horizon, Retry};
+use super::file::{Database, Destination, File, History, Horizon, Payloads, Retry};
 use super::loader::{Loader, SecretSource};
 use super::{Loaded, database, destination, history};
 use crate::aws::AccessKey;
@@ -58,6 +58,7 @@ struct GatewayFile {
     aws: GatewayAws,
     tenants: toml::Table,
     history: Option<History>,
+    payloads: Option<Payloads>,
     databases: BTreeMap<String, Database>,
     horizon: Horizon,
 }
@@ -194,6 +195,34 @@ pub(crate) fn history_section(path: &Path) -> Option<String> {
     ))
 }
 
+/// Like [`history_section`], for a `[payloads]` that is in S3 or at a relative path.
+pub(crate) fn payloads_section(path: &Path) -> Option<String> {
+    let (_, GatewayFile { payloads, aws, .. }) =
+        Document::read(path, &ProcessEnvironment, &mut Problems::of(path))?;
+    let Payloads {
+        directory,
+        url,
+        region,
+        endpoint,
+    } = payloads?;
+    let keys = match (url, directory.unwrap_or_else(|| "payloads".into())) {
+        (None, directory) if directory.is_absolute() => return None,
+        (None, directory) => vec![("directory", Some(directory.display().to_string()))],
+        (url, _) => vec![
+            ("url", url),
+            ("region", region.or(aws.region)),
+            ("endpoint", endpoint.or(aws.endpoint)),
+        ],
+    };
+    let lines: String = keys
+        .into_iter()
+        .filter_map(|(key, value)| Some(format!("{key} = {}\n", toml::Value::String(value?))))
+        .collect();
+    Some(format!(
+        "\n[payloads]\n# The gateway stores the bodies of large events here.\n{lines}"
+    ))
+}
+
 /// Reads only `[history]` and its database from the gateway's configuration at `path`.
 pub(crate) fn load_history(path: &Path) -> Result<Option<HistorySettings>, Problems> {
     let loaded = Loader::load(
@@ -248,6 +277,7 @@ pub(crate) fn load_with(
         |GatewayFile {
              queue,
              aws,
+             payloads,
              history,
              databases,
              horizon,
@@ -303,22 +333,20 @@ pub(crate) fn load_with(
             };
             // The embedded queue is not an AWS service, so it is reached directly.
             let aws_proxy = loader.aws.proxy.clone().filter(|_| worker.key.is_none());
-            Some((
-                worker,
-                WorkerOptions {
-                    aws_proxy,
-                    history: history::read_or_unavailable(
-                        &File {
-                            databases,
-                            horizon,
-                            history,
-                            ..File::default()
-                        },
-                        loader,
-                    ),
-                    ..WorkerOptions::default()
-                },
-            ))
+            let file = File {
+                databases,
+                horizon,
+                history,
+                payloads,
+                ..File::default()
+            };
+            let options = WorkerOptions {
+                aws_proxy,
+                payloads: super::payloads(&file, loader),
+                history: history::read_or_unavailable(&file, loader),
+                ..WorkerOptions::default()
+            };
+            Some((worker, options))
         },
     )
 }

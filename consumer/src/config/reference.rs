@@ -7,11 +7,12 @@ use hookgate_config::reference;
 const SOURCE: &str = concat!(
     include_str!("file.rs"),
     include_str!("file/destination.rs"),
-    include_str!("file/history.rs")
+    include_str!("file/history.rs"),
+    include_str!("file/payloads.rs")
 );
 
 /// The TOML tables of the file, each with the name of the struct that it is deserialized into.
-const TABLES: [(&str, &str); 17] = [
+const TABLES: [(&str, &str); 18] = [
     ("[queue]", "Queue"),
     ("[retry]", "Retry"),
     ("[destinations.NAME]", "Destination"),
@@ -25,6 +26,7 @@ const TABLES: [(&str, &str); 17] = [
     ("[queue.separate.NAME]", "SeparateQueue"),
     ("[parking]", "Parking"),
     ("[history]", "History"),
+    ("[payloads]", "Payloads"),
     ("[outbox]", "Outbox"),
     ("[admin]", "Admin"),
     ("[aws]", "Aws"),

@@ -189,6 +189,7 @@ impl WorkerSections {
             ),
             limits,
             parking: parking?,
+            payloads: None,
             aws_proxy: self.aws_proxy.clone(),
         })
     }

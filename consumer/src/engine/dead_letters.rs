@@ -7,6 +7,7 @@
 
 use std::collections::HashMap;
 
+use hookgate_message::Received;
 use tokio::time::sleep;
 
 use super::Engine;
@@ -17,6 +18,7 @@ use crate::event::Event;
 use crate::parking::backlog::key::AddReason;
 use crate::parking::backlog::parked::ParkedScope;
 use crate::parking::backlog::record::BacklogId;
+use crate::parking::kept::KeepError;
 use crate::parking::view::ParkedView;
 use crate::parking::{FailureRecord, Parking, ParkingError, is_finished};
 use crate::routing::tenant::TenantMode;
@@ -116,7 +118,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         &self,
         event: &mut Event,
         after: Option<String>,
-    ) -> Result<WorkOutcome, ParkingError> {
+    ) -> Result<WorkOutcome, KeepError> {
         let (parking, for_all) = (
             &*self.work.parking,
             ParkedView::for_all(&*self.work.parking),
@@ -146,7 +148,8 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
             None => place(&for_all, event, after).await?,
         };
         if !is_finished(&done) {
-            work::park(parking, &self.work.telemetry, event, failed, done).await?;
+            let kept = self.work.keep(event).await?;
+            work::park(parking, &self.work.telemetry, &kept, failed, done).await?;
         }
         Ok(WorkOutcome::Parked)
     }
@@ -160,10 +163,10 @@ async fn park_at_destinations<D: Deliver, P: Parking>(
     after: Option<String>,
     failed: &FailureRecord,
     mut done: Vec<String>,
-) -> Result<Option<Vec<String>>, ParkingError> {
+) -> Result<Option<Vec<String>>, KeepError> {
     let (message, routing, mut positions) =
         (event.whole(), backlog.work.routing.load_full(), Vec::new());
-    let routed = Event::read(&message)
+    let routed = Received::read_unresolved(&message)
         .ok()
         .and_then(|received| Some((routing.route(&received)?, received)));
     let Some((selected, received)) = routed else {
@@ -190,7 +193,7 @@ async fn park_at_destinations<D: Deliver, P: Parking>(
             ..failed.clone()
         };
         let mut new = backlog.new_entry(
-            (event, &received),
+            (&*backlog.work.keep(event).await?, &received),
             name,
             others.collect(),
             AddReason::Failed(failed.clone()),

@@ -12,7 +12,8 @@ use crate::parking::ParkingError;
 use crate::parking::any::{AnyParking, ParkingSettings};
 use crate::parking::backlog::parked::ParkedScope;
 use crate::parking::backlog::settings::BacklogSettings;
-use crate::parking::command::{Command, KeyFilter, Report};
+use crate::parking::command::{Command, KeyFilter, RelatedStores, Report};
+use crate::parking::kept::KeptBodies;
 use crate::worker::instance::WorkerInstance;
 
 /// The start of a key that is a digest. Any other key starts with its tenant's name and a dot.
@@ -20,7 +21,7 @@ const DIGEST_PREFIX: &str = "~";
 
 /// A parking store, whose worker may be in this process.
 #[derive(Clone)]
-pub struct ParkingHandle(Arc<AnyParking>);
+pub struct ParkingHandle(Arc<AnyParking>, Option<Arc<KeptBodies>>);
 
 /// The state of a destination that all workers share. Times are milliseconds since the Unix epoch.
 pub struct StoredDestination {
@@ -40,12 +41,20 @@ impl ParkingHandle {
         }
         Some(Self(
             AnyParking::open(settings, aws_proxy).await.ok()?.into(),
+            None,
         ))
     }
 
     /// Uses the store of a worker in this process.
     pub fn of(worker: &WorkerInstance) -> Self {
-        Self(Arc::clone(&worker.work.parking))
+        Self(Arc::clone(&worker.work.parking), worker.work.kept_bodies())
+    }
+
+    fn related(&self, history: Recorder) -> RelatedStores {
+        RelatedStores {
+            history: WorkerHistory(history),
+            kept: self.1.clone(),
+        }
     }
 
     /// Returns the number of waiting events by tenant. An event counts once for each of its destinations.
@@ -104,8 +113,8 @@ impl ParkingHandle {
         destination: Option<&str>,
         history: Recorder,
     ) -> Result<Report, ParkingError> {
-        let history = WorkerHistory(history);
-        Box::pin(command.page_at(&*self.0, destination, &history, wall_ms())).await
+        let related = self.related(history);
+        Box::pin(command.page_at(&*self.0, destination, &related, wall_ms())).await
     }
 
     /// Pauses or resumes a destination. Workers notice that when they next read the store.
@@ -137,7 +146,7 @@ impl ParkingHandle {
             },
             ..command
         };
-        let (history, mut report) = (WorkerHistory(history), Report::default());
+        let (related, mut report) = (self.related(history), Report::default());
         for prefix in [&format!("{tenant}."), DIGEST_PREFIX] {
             let after = rest.after.take().filter(|after| **after > *prefix);
             let start = rest.which.key.as_ref().or(after.as_ref());
@@ -154,7 +163,7 @@ impl ParkingHandle {
                 prefix,
                 destinations,
             };
-            report.extend(Box::pin(rest.page_in(&*self.0, scope, &history, wall_ms())).await?);
+            report.extend(Box::pin(rest.page_in(&*self.0, scope, &related, wall_ms())).await?);
             if report.next.is_some() {
                 break;
             }

@@ -5,7 +5,7 @@ use crate::config::tenant::TenantPlan;
 use crate::destination::sample::SampleResult;
 use crate::parking::ParkingError;
 use crate::parking::backlog::settings::BacklogSettings;
-use crate::parking::command::{Command, CommandKind, KeyFilter};
+use crate::parking::command::{Command, CommandKind, KeyFilter, RelatedStores};
 use crate::routing::tenant::{TenantMode, TenantRouting};
 use crate::work::tenants::TenantRefresh;
 use crate::worker::instance::WorkerInstance;
@@ -87,6 +87,10 @@ impl WorkerInstance {
             reason: "the tenant was deleted".into(),
             ..Command::default()
         };
-        Ok(!command.run(parking, now).await?.changed && is_drained)
+        let related = RelatedStores {
+            kept: self.work.kept_bodies(),
+            ..RelatedStores::default()
+        };
+        Ok(!command.run_recorded(parking, &related, now).await?.changed && is_drained)
     }
 }

@@ -12,9 +12,9 @@ pub use super::change::{Audit, Change, CommandKind, Step};
 use super::view::ParkedView;
 use super::{EVENTS_PAGE, Key, KeyState, Parking, ParkingError};
 use crate::event::Event;
-use crate::history::WorkerHistory;
 use crate::parking::backlog::parked::ParkedScope;
 pub use filter::KeyFilter;
+pub(crate) use removals::RelatedStores;
 use removals::Removals;
 pub use report::{Report, Row};
 
@@ -69,24 +69,24 @@ impl Command {
 
     /// Runs the command on all pages and returns the combined report.
     pub async fn run(&self, parking: &impl Parking, now: u64) -> Result<Report, ParkingError> {
-        self.run_recorded(parking, &WorkerHistory::default(), now)
+        self.run_recorded(parking, &RelatedStores::default(), now)
             .await
     }
 
     pub(crate) async fn run_recorded(
         &self,
         parking: &impl Parking,
-        history: &WorkerHistory,
+        related: &RelatedStores,
         now: u64,
     ) -> Result<Report, ParkingError> {
-        let mut report = self.page_at(parking, None, history, now).await?;
+        let mut report = self.page_at(parking, None, related, now).await?;
         while let after @ Some(_) = report.next.take() {
             report.extend(
                 Self {
                     after,
                     ..self.clone()
                 }
-                .page_at(parking, None, history, now)
+                .page_at(parking, None, related, now)
                 .await?,
             );
         }
@@ -95,7 +95,7 @@ impl Command {
 
     /// Runs the command on one page. A page may have no matching keys even if more pages follow.
     pub async fn page(&self, parking: &impl Parking, now: u64) -> Result<Report, ParkingError> {
-        self.page_at(parking, None, &WorkerHistory::default(), now)
+        self.page_at(parking, None, &RelatedStores::default(), now)
             .await
     }
 
@@ -104,11 +104,11 @@ impl Command {
         &self,
         parking: &impl Parking,
         destination: Option<&str>,
-        history: &WorkerHistory,
+        related: &RelatedStores,
         now: u64,
     ) -> Result<Report, ParkingError> {
         let scope = destination.map_or(ParkedScope::Everything, ParkedScope::Destination);
-        self.page_in(parking, scope, history, now).await
+        self.page_in(parking, scope, related, now).await
     }
 
     /// Like [`Self::page`], within a scope.
@@ -116,7 +116,7 @@ impl Command {
         &self,
         parking: &impl Parking,
         scope: ParkedScope<'_>,
-        history: &WorkerHistory,
+        related: &RelatedStores,
         now: u64,
     ) -> Result<Report, ParkingError> {
         let parking = &ParkedView::new(parking, scope);
@@ -155,7 +155,7 @@ impl Command {
             }
         }
         if self.changes() && !report.keys.is_empty() {
-            self.change(parking, &report.keys, history, now).await?;
+            self.change(parking, &report.keys, related, now).await?;
             report.changed = true;
         }
         Ok(report)
@@ -225,12 +225,14 @@ impl Command {
         &self,
         parking: &ParkedView<'_, impl Parking>,
         rows: &[Row],
-        history: &WorkerHistory,
+        related: &RelatedStores,
         now: u64,
     ) -> Result<(), ParkingError> {
-        let (mut change, mut removals) = (Change::new(self, now), Removals::new(self, history));
+        let (mut change, mut removals) = (Change::new(self, now), Removals::new(self, related));
         for row in rows {
-            if self.what == CommandKind::Skip && history.0.is_enabled() {
+            if self.what == CommandKind::Skip
+                && (related.history.0.is_enabled() || related.kept.is_some())
+            {
                 let copies = parking.located_events(&row.key, None, 1).await?.into_iter();
                 removals.add(copies.filter(|(_, parked)| parked.event.sequence == row.sequence));
             }

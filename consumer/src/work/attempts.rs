@@ -3,12 +3,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hookgate_message::Received;
+use hookgate_message::{Message, Received};
+use hookgate_payloads::PayloadError;
 use tokio::time::{Instant, sleep};
 
 use super::age_record::AgeRecord;
+use super::large::FetchedMessage;
 use super::{LOG_TARGET, Processor, Waiting, WorkLease};
 use crate::backoff::CONFLICTS;
+use crate::broker::REST;
 use crate::destination::{Deliver, Destination, Turn};
 use crate::outcome::{FailedAttempt, Failure};
 use crate::parking::backlog::record::FailureHistory;
@@ -58,6 +61,8 @@ pub(super) type AttemptResult = Result<(), Undelivered>;
 #[derive(Clone, Copy)]
 pub(super) struct Selection<'a> {
     pub name: &'a str,
+    /// The event's message, which may be a pointer.
+    pub message: &'a Message,
     /// The version of the routing that selected it.
     pub version: u64,
     /// The failures that the backlog has stored for the event.
@@ -82,6 +87,7 @@ struct AttemptSeries<'a, D, P> {
     active: &'a ActiveDestination<D>,
     destination: &'a Destination<D>,
     event: &'a Received<'a>,
+    message: &'a Message,
     retries: Retries,
     /// The time of the first attempt, in milliseconds since the Unix epoch.
     first_at: u64,
@@ -127,6 +133,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         (
             Selection {
                 name,
+                message,
                 version,
                 history,
             },
@@ -146,6 +153,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
             active,
             destination,
             event,
+            message,
             retries: Retries::new(&destination.breaker, origin == Origin::Replay),
             first_at: clock::wall_ms(),
             error: String::new(),
@@ -196,16 +204,22 @@ pub(super) fn removal_message(name: &str, error: &str) -> String {
     )
 }
 
-impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
-    async fn run(&mut self, hold: &impl WorkLease) -> Result<(), SeriesEnd> {
-        let (name, destination, event) = (self.name, self.destination, self.event);
-        let (mut delay, mut conflicts, mut has_failed) = (Duration::ZERO, 0, false);
-        let mut error = self.error.clone();
+impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
+    /// Waits for `delay`, for the destination's limits, and for the body of a large event. An unavailable payload store uses
+    /// up no attempts.
+    async fn next_turn(
+        &self,
+        mut delay: Duration,
+        has_failed: bool,
+        error: &str,
+        hold: &impl WorkLease,
+    ) -> Result<(Turn<'a>, Option<FetchedMessage<'a>>), SeriesEnd> {
+        let (destination, mut is_store_down) = (self.destination, false);
         loop {
             let (waiting, since) = (
                 Waiting {
                     delay,
-                    has_failed,
+                    has_failed: has_failed || is_store_down,
                     breaker: &destination.breaker,
                 },
                 Instant::now(),
@@ -214,18 +228,39 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
                 if !delay.is_zero() {
                     sleep(delay).await;
                 }
-                destination.turn(self.retries.probe_order()).await
+                let share = self.work.memory_share(self.active, self.message).await;
+                let turn = destination.turn(self.retries.probe_order()).await;
+                Ok((turn, self.work.fetch(self.message, share).await?))
             };
             let turn = tokio::select! {
                 biased;
                 () = hold.over().cancelled() => return Err(CANCELLED),
-                () = hold.deferred(waiting) => return Err(self.defer(delay.saturating_sub(since.elapsed()), error)),
+                () = hold.deferred(waiting) => return Err(self.defer(delay.saturating_sub(since.elapsed()), error.to_owned())),
                 turn = turn => turn,
-                end = self.reloaded(&error) => return Err(end),
+                end = self.reloaded(error) => return Err(end),
                 // Time in a backlog alone parks nothing: the destination must still be failing.
-                () = self.retries.expired(destination), if has_failed || destination.breaker.is_open() => return Err(self.expire(&error)),
-                () = self.nearly_deleted(hold) => return Err(self.rescue(&error)),
+                () = self.retries.expired(destination), if has_failed || destination.breaker.is_open() => return Err(self.expire(error)),
+                () = self.nearly_deleted(hold) => return Err(self.rescue(error)),
             };
+            match turn {
+                Err(PayloadError::Unavailable { .. }) => (delay, is_store_down) = (REST, true),
+                turn => return turn.map_err(|lost| self.failure(lost.to_string())),
+            }
+        }
+    }
+
+    async fn run(&mut self, hold: &impl WorkLease) -> Result<(), SeriesEnd> {
+        let (name, destination, event) = (self.name, self.destination, self.event);
+        let (mut delay, mut conflicts, mut has_failed) = (Duration::ZERO, 0, false);
+        let mut error = self.error.clone();
+        loop {
+            let (turn, fetched) = self.next_turn(delay, has_failed, &error, hold).await?;
+            let resolved = fetched
+                .as_ref()
+                .map(|fetched| Received::read(&fetched.message).map(Box::new));
+            let resolved = resolved
+                .transpose()
+                .map_err(|error| self.failure(error.to_string()))?;
             // After the process was suspended, the permit can arrive before the expired lease's token is cancelled.
             if !hold.lasts().await {
                 return Err(CANCELLED);
@@ -235,7 +270,9 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
             }
             failpoint::here(failpoint::BEFORE_EFFECT);
             let outage = destination.breaker.time_open();
-            let (outcome, result) = self.attempt(turn).await;
+            let (outcome, result) = self
+                .attempt(resolved.as_deref().unwrap_or(event), turn)
+                .await;
             let Err(failed) = outcome else {
                 self.log_delivery(outage);
                 return Ok(());
@@ -276,13 +313,14 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
     }
 
     /// Makes one attempt and records it. Also returns the `result` label.
-    async fn attempt(&self, turn: Turn<'_>) -> (Result<(), FailedAttempt>, &'static str) {
+    async fn attempt(
+        &self,
+        event: &Received<'_>,
+        turn: Turn<'_>,
+    ) -> (Result<(), FailedAttempt>, &'static str) {
         let telemetry = &self.work.telemetry;
         let (mut response, began) = (telemetry.history.capture(self.event), Instant::now());
-        let outcome = self
-            .destination
-            .attempt(self.event, turn, &mut response)
-            .await;
+        let outcome = self.destination.attempt(event, turn, &mut response).await;
         telemetry.history.attempted(
             (self.event, self.name),
             &outcome,

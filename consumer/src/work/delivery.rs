@@ -52,7 +52,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
             });
         }
         let whole = event.whole();
-        let received = match Event::read(&whole) {
+        let received = match Received::read_unresolved(&whole) {
             Ok(received) => received,
             Err(error) => return Ok(DeliveryResult::Dead(unattempted(error.to_string()), done)),
         };
@@ -66,6 +66,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
                     .attempts(
                         Selection {
                             name: &name,
+                            message: &whole,
                             version,
                             history: None,
                         },

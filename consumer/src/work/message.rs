@@ -149,12 +149,14 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
     }
 
     /// Stores an event and returns `true` if its key is parked for all destinations.
-    async fn follow(&self, event: &Event, hold: &impl WorkLease) -> Result<bool, ParkingError> {
-        let (key, event) = (event.group(), &*self.placed(event));
+    async fn follow(&self, event: &Event, hold: &impl WorkLease) -> Result<bool, WorkError> {
+        let kept = self.keep_held(event, hold).await?;
+        let (key, event) = (event.group(), &*self.placed(&kept));
         if !self
             .insist(key, hold, || self.parking.follow(event, wall_ms()))
             .await?
         {
+            self.delete_kept(event, None).await;
             return Ok(false);
         }
         failpoint::here(failpoint::AFTER_PARK);
@@ -185,7 +187,8 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         done: Vec<String>,
         hold: &impl WorkLease,
     ) -> Result<WorkOutcome, WorkError> {
-        let event = &*self.placed(event);
+        let kept = self.keep_held(event, hold).await?;
+        let event = &*self.placed(&kept);
         let store = || {
             park(
                 &*self.parking,

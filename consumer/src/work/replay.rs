@@ -78,11 +78,12 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         if at.is_empty() {
             history.dropped_by_routes(event);
         }
-        history.flush().await;
+        history.flush_event(event).await;
         failpoint::here(failpoint::AFTER_RETRY);
         let finish = || self.parking.finish(event.group(), &event.sequence);
         let is_unparked = self.insist(event.group(), hold, finish).await?;
         failpoint::here(failpoint::AFTER_FINISH);
+        self.delete_kept(event, None).await;
         Ok(!is_unparked)
     }
 

@@ -6,6 +6,8 @@
 
 use std::borrow::Cow;
 
+use hookgate_message::Received;
+
 use super::Processor;
 use crate::clock::wall_ms;
 use crate::destination::Deliver;
@@ -28,7 +30,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
                 .get(name)
                 .is_some_and(|to| to.destination.call.guards_sequence())
         };
-        let event = Event::read(&event.message).ok()?;
+        let event = Received::read_unresolved(&event.message).ok()?;
         let names = routing.route(&event)?;
         let sequence = guard::sequence(&event).ok()?;
         names

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use arc_swap::ArcSwap;
 use hookgate_history::Recorder;
+use hookgate_payloads::PayloadStore;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -19,6 +20,7 @@ use crate::parking::any::{AnyParking, ParkingSettings};
 use crate::telemetry::Telemetry;
 use crate::work::Processor;
 use crate::work::backlog::BacklogRuntime;
+use crate::work::large::LargeBodies;
 use crate::{queue_limits, replays};
 
 /// The released log target of the worker's startup.
@@ -48,7 +50,13 @@ impl<D: Deliver> WorkerInstance<D> {
         let telemetry = history.map_or_else(Telemetry::default, Telemetry::with_history);
         telemetry.unavailable_destinations(plan.routing.newly_unavailable(None).len());
         let parking = AnyParking::open(&plan.parking, plan.aws_proxy).await?;
+        let payloads = plan
+            .payloads
+            .map(|location| PayloadStore::new(location, telemetry.payload_errors.clone()));
         let work = Processor {
+            large: payloads.map(|store| {
+                LargeBodies::new(store, parking.backlog_store(), plan.limits.max_bytes)
+            }),
             backlog: BacklogRuntime::of(&parking, &plan.limits),
             parking: Arc::new(parking),
             routing: ArcSwap::from_pointee(plan.routing),
@@ -107,13 +115,21 @@ impl<D: Deliver> WorkerInstance<D> {
         let others: Vec<_> = queues
             .map(|(queue, dead)| engine.for_queue(queue, dead))
             .collect();
-        let mut pruner = JoinSet::new();
-        pruner.spawn(Arc::clone(&engine).prune(others.clone()));
+        let mut background = JoinSet::new();
+        background.spawn(Arc::clone(&engine).prune(others.clone()));
+        if let Some(large) = &self.work.large {
+            background.spawn(Arc::clone(&large.kept).clean_up());
+            background.spawn(
+                self.history()
+                    .clone()
+                    .copy_large_bodies(Arc::clone(&large.store)),
+            );
+        }
         let mut replays = JoinSet::new();
         replays.spawn(replays::run(Arc::clone(&self.work), self.limits.drain));
         engine.run_with(&others).await;
         replays.join_next().await;
-        pruner.shutdown().await;
+        background.shutdown().await;
         // The store is still locked, so the file cannot belong to the next worker.
         let _ = self.admin_file().map(std::fs::remove_file);
     }
@@ -142,6 +158,11 @@ impl<D: Deliver> WorkerInstance<D> {
     /// can be reloaded.
     pub fn fixed_changes(&self, plan: &WorkerPlan<D>) -> (bool, bool) {
         (self.limits != plan.limits, self.parking != plan.parking)
+    }
+
+    /// Returns whether the payload store of `plan` differs from that of this worker. It cannot be reloaded.
+    pub(crate) fn has_other_payloads(&self, plan: &WorkerPlan<D>) -> bool {
+        self.work.large.as_ref().map(|large| large.store.location()) != plan.payloads.as_ref()
     }
 
     /// Applies the destinations, routes and retry policy of `plan`.

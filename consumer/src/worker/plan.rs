@@ -4,6 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use hookgate_net::proxy::Proxy;
+use hookgate_payloads::PayloadLocation;
 
 use crate::aws::AccessKey;
 use crate::broker::sqs::{QueueSettings, Sqs};
@@ -17,10 +18,17 @@ pub struct WorkerPlan<D = ConfiguredDestination> {
     pub(crate) routing: Routing<D>,
     pub(crate) limits: Limits,
     pub(crate) parking: ParkingSettings,
+    pub(crate) payloads: Option<PayloadLocation>,
     pub(crate) aws_proxy: Option<Proxy>,
 }
 
 impl<D: Deliver> WorkerPlan<D> {
+    /// Sets the payload store.
+    #[must_use]
+    pub fn with_payloads(self, payloads: Option<PayloadLocation>) -> Self {
+        Self { payloads, ..self }
+    }
+
     /// Returns the visibility timeout of received messages.
     pub fn visibility(&self) -> Duration {
         self.limits.visibility

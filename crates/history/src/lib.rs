@@ -11,6 +11,7 @@
 //! | `record` | The records that gateways and workers produce |
 //! | `activity` | The counts by minute, and the latest result at each source and destination |
 //! | `recorder` | The bounded buffer, its writer thread, sampling, gaps and metrics |
+//! | `large_bodies` | Copies the bodies of large events from the payload store |
 //! | `store` | Writing, searching, timelines, retention, erasure and replay jobs, for any database |
 //! | `store_thread` | Access to a store from asynchronous tasks |
 //! | `database` | The interface to a database, and its implementations for SQLite and PostgreSQL |
@@ -22,6 +23,7 @@ mod activity;
 mod database;
 mod error;
 mod key;
+mod large_bodies;
 mod payload;
 mod record;
 mod recorder;

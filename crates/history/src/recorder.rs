@@ -5,11 +5,12 @@
 
 mod buffer;
 mod metrics;
+mod pointers;
 mod sampler;
 mod writer;
 
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use hookgate_message::Received;
@@ -87,6 +88,9 @@ struct RecorderState {
     serial: AtomicU32,
     duplicates: Sampler,
     rejections: Sampler,
+    /// Set once a task copies the bodies of `pointers`.
+    copies_bodies: OnceLock<()>,
+    pointers: watch::Sender<pointers::Pointers>,
 }
 
 impl Drop for RecorderState {
@@ -126,6 +130,8 @@ impl Recorder {
             serial: AtomicU32::new(fastrand::u32(..1 << 31)),
             duplicates: Sampler::new(u32::MAX),
             rejections: Sampler::new(sampler::REJECTIONS_IN_TOTAL),
+            copies_bodies: OnceLock::new(),
+            pointers: watch::Sender::default(),
         }))
     }
 
@@ -190,12 +196,15 @@ impl Recorder {
         match pushed {
             Ok(true) => shared.wake.notify_one(),
             Ok(false) => {}
-            Err(record) => {
-                let (now, at) = (shared.clock.wall_ms(), record.time());
-                shared.buffer().extend_gap(at.unwrap_or(now), now, 1);
-                shared.metrics.lost.inc();
-            }
+            Err(record) => self.count_lost(record.time()),
         }
+    }
+
+    /// Adds a record of the time `at` to the gap.
+    fn count_lost(&self, at: Option<u64>) {
+        let (shared, now) = (&self.0.shared, self.0.shared.clock.wall_ms());
+        shared.buffer().extend_gap(at.unwrap_or(now), now, 1);
+        shared.metrics.lost.inc();
     }
 
     /// Records an event.
@@ -203,7 +212,11 @@ impl Recorder {
         if record.message.body.len() < SHARED_BODY && !record.message.body.is_unique() {
             record.message.body = record.message.body.to_vec().into();
         }
+        let pointer = record.message.object().map(|_| record.message.clone());
         self.push(Record::Event(record));
+        if let Some(pointer) = pointer {
+            self.add_pointer(pointer);
+        }
     }
 
     /// Records what has just happened to an event.
@@ -296,6 +309,7 @@ impl Recorder {
         if !self.is_enabled() {
             return;
         }
+        self.close_pointers().await;
         let shared = &self.0.shared;
         let (target, mut progress) = (self.hurry(), shared.progress.subscribe());
         let (flushes, deadline) = (

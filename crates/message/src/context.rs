@@ -24,6 +24,8 @@ pub const SAME_CONTENT: &str = "same-content";
 pub const HEADERS_CUT: &str = "headers-cut";
 /// Flag: the history must not store the event's headers and body, because its source has `store_bodies = false`.
 pub const METADATA_ONLY: &str = "metadata-only";
+/// Flag: the event waited in the payload store before it was queued, so a later event may have overtaken it.
+pub const SPILLED: &str = "spilled";
 /// Flag: a replay job is sending this event from the history. No message in a queue has this flag.
 pub const REPLAYED: &str = "replayed";
 
@@ -106,7 +108,7 @@ pub struct Context<'a> {
     #[serde(borrow, skip_serializing_if = "Vec::is_empty", default)]
     pub headers: Vec<(Cow<'a, str>, Cow<'a, str>)>,
     /// The message's flags: any of [`POSSIBLE_DUPLICATE`], [`SAME_ID`], [`SAME_CONTENT`], [`HEADERS_CUT`],
-    /// [`METADATA_ONLY`] and [`REPLAYED`].
+    /// [`METADATA_ONLY`], [`SPILLED`] and [`REPLAYED`].
     #[serde(borrow, skip_serializing_if = "Vec::is_empty", default)]
     pub flags: Vec<Cow<'a, str>>,
 }

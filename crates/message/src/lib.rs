@@ -8,6 +8,7 @@
 //! | `message` | [`Message`], its attribute names, and validation against the queue's limits |
 //! | `context` | [`Context`], the JSON in the `hookgate` attribute, and its flags |
 //! | `body` | encodes arbitrary bytes for a queue that accepts only text |
+//! | `pointer` | replaces a large body with a pointer to an object |
 //! | `identity` | [`Identity`], which identifies an event, and its text form (`ce-id`) |
 //! | `received` | [`Received`], a message parsed for a consumer |
 //! | `headers` | converts an event into HTTP request headers |
@@ -20,17 +21,19 @@ pub mod escape;
 mod headers;
 mod identity;
 mod message;
+mod pointer;
 mod received;
 mod text;
 
 pub use body::{Encoding, NotBase64};
 pub use context::{
     CONTEXT_VERSION, Context, HEADERS_CUT, KeptNames, METADATA_ONLY, POSSIBLE_DUPLICATE, Plugin,
-    REPLAYED, SAME_CONTENT, SAME_ID, tenant_version,
+    REPLAYED, SAME_CONTENT, SAME_ID, SPILLED, tenant_version,
 };
 pub use headers::header;
 pub use identity::{EventId, Fingerprint, Identity, MAX_EVENT_ID, Name};
 pub use message::{MAX_ATTRIBUTES, MAX_BROKER_ID, MAX_MESSAGE, Message, MessageError, attribute};
+pub use pointer::{MAX_LARGE_BODY, ObjectDigest, ObjectLocation, POINTER_VERSION};
 pub use received::{ReadError, Received};
 pub use text::{NONCHARACTERS, is_queue_text};
 

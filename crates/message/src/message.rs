@@ -41,6 +41,17 @@ pub mod attribute {
     pub const TRACEPARENT: &str = "traceparent";
     /// A [`Context`](crate::Context), serialized as JSON.
     pub const HOOKGATE: &str = "hookgate";
+    /// The size of the object that holds the body. Only pointer messages have this attribute.
+    pub const PAYLOAD_SIZE: &str = "ExtendedPayloadSize";
+
+    /// Returns the SQS data type of an attribute.
+    pub fn data_type(name: &str) -> &'static str {
+        if name == PAYLOAD_SIZE {
+            "Number"
+        } else {
+            "String"
+        }
+    }
 }
 
 /// A message in the form in which it is sent to the queue.

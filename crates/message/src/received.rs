@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use crate::body::NotBase64;
 use crate::context::{CONTEXT_VERSION, Context};
 use crate::message::{Message, attribute};
+use crate::pointer::POINTER_VERSION;
 
 /// An event parsed from a queue message.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -45,20 +46,37 @@ pub enum ReadError {
     /// The `hookgate` attribute is not valid JSON for a [`Context`].
     #[error("the attribute `hookgate` cannot be read")]
     Context(#[source] serde_json::Error),
-    /// The message was written by a newer gateway, in a format version that this crate does not support.
-    #[error(
-        "the attribute `hookgate` has version {0}, but this consumer supports only versions up to \
-         {CONTEXT_VERSION}: upgrade the consumer"
-    )]
+    /// The message is a pointer, or was written by a newer gateway in a version that this crate does not support.
+    #[error("the attribute `hookgate` has version {}, {}", .0, version_advice(*.0))]
     Version(u32),
     /// The body does not match the encoding that the message declares.
     #[error(transparent)]
     Body(#[from] NotBase64),
 }
 
+fn version_advice(version: u32) -> String {
+    match version {
+        POINTER_VERSION => {
+            "so the body is a pointer: fetch its object from the payload store".into()
+        }
+        _ => format!(
+            "but this consumer supports only versions up to {POINTER_VERSION}: upgrade the consumer"
+        ),
+    }
+}
+
 impl<'a> Received<'a> {
-    /// Parses a queue message and decodes its body.
+    /// Parses a queue message and decodes its body. Fails for a pointer message; see [`Message::with_object`].
     pub fn read(message: &'a Message) -> Result<Self, ReadError> {
+        Self::parse(message, false)
+    }
+
+    /// Like [`Self::read`], but also accepts a pointer message, for which the event's body is empty.
+    pub fn read_unresolved(message: &'a Message) -> Result<Self, ReadError> {
+        Self::parse(message, message.object().is_some())
+    }
+
+    fn parse(message: &'a Message, is_pointer: bool) -> Result<Self, ReadError> {
         let needed = |name| message.attribute(name).ok_or(ReadError::Missing(name));
         let path = needed(attribute::SOURCE)?;
         let names = path
@@ -68,7 +86,7 @@ impl<'a> Received<'a> {
         let (tenant, source) = names.ok_or_else(|| ReadError::Source(path.to_owned()))?;
         let context = needed(attribute::HOOKGATE)?;
         let version = serde_json::from_str::<Version>(context).map_err(ReadError::Context)?;
-        if version.v > CONTEXT_VERSION {
+        if version.v > CONTEXT_VERSION && !is_pointer {
             return Err(ReadError::Version(version.v));
         }
         let context: Context<'_> = serde_json::from_str(context).map_err(ReadError::Context)?;
@@ -82,7 +100,9 @@ impl<'a> Received<'a> {
             group: &message.group_id,
             content_type: message.attribute(attribute::CONTENT_TYPE),
             traceparent: message.attribute(attribute::TRACEPARENT),
-            body: context.encoding.decode(&message.body)?,
+            body: context
+                .encoding
+                .decode(if is_pointer { b"" } else { &message.body })?,
             context,
         })
     }
@@ -151,6 +171,45 @@ mod tests {
     }
 
     #[test]
+    fn a_pointer_is_never_taken_for_a_body_nor_a_body_for_a_pointer() {
+        let original = message(&good());
+        let location = crate::ObjectLocation {
+            bucket: "b".into(),
+            key: "k".into(),
+        };
+        let object = crate::ObjectDigest {
+            size: 4,
+            sha256: "00".into(),
+            body_size: 1,
+        };
+        let pointer = original.clone().into_pointer(&location, &object);
+        assert_eq!(
+            pointer.body,
+            r#"["software.amazon.payloadoffloading.PayloadS3Pointer",{"s3BucketName":"b","s3Key":"k"}]"#
+        );
+        assert_eq!(
+            (pointer.object(), pointer.object_location()),
+            (Some(object), Some(location))
+        );
+        assert!(matches!(
+            Received::read(&pointer),
+            Err(ReadError::Version(2))
+        ));
+        assert!(Received::read_unresolved(&pointer).unwrap().body.is_empty());
+
+        let imitation = Message {
+            body: pointer.body.clone(),
+            ..original.clone()
+        };
+        assert_eq!(imitation.object_location(), None);
+        let resolved = pointer.with_object(original.body.clone());
+        assert_eq!(
+            Received::read(&resolved).unwrap(),
+            Received::read(&original).unwrap()
+        );
+    }
+
+    #[test]
     fn what_is_no_message_of_the_gateways_says_why() {
         for (name, value, why) in [
             (
@@ -170,8 +229,8 @@ mod tests {
             ),
             (
                 "hookgate",
-                Some(r#"{"v":2,"encoding":7}"#),
-                "the attribute `hookgate` has version 2, but this consumer supports only versions up to 1: upgrade \
+                Some(r#"{"v":3,"encoding":7}"#),
+                "the attribute `hookgate` has version 3, but this consumer supports only versions up to 2: upgrade \
                  the consumer",
             ),
         ] {

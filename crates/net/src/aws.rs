@@ -8,6 +8,7 @@
 //! [`AwsHttpClient`] replaces it.
 
 pub mod blocking;
+pub mod bucket;
 mod connector;
 pub mod endpoint;
 mod error;

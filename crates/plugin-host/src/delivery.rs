@@ -11,7 +11,7 @@ use http::{HeaderMap, Method};
 use serde::{Deserialize, Serialize};
 
 /// One complete HTTP request from a provider, exactly as it was received.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub struct Delivery {
     /// The id that the gateway assigned to this delivery. It appears in logs, in the queue message and in the response.
     pub id: uuid::Uuid,

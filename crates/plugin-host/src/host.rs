@@ -99,7 +99,11 @@ impl CallState {
         setup: Arc<SourceSetup>,
         limits: &SandboxLimits,
     ) -> Self {
-        let decoded = decoded(&delivery.headers, &delivery.body, limits.max_body);
+        let decoded = decoded(
+            &delivery.headers,
+            &delivery.body,
+            setup.max_body.unwrap_or(limits.max_body),
+        );
         let read = decoded.as_ref().and_then(|decoded| decoded.as_ref().ok());
         let bytes = delivery.body.len().max(read.map_or(0, Bytes::len));
         Self {

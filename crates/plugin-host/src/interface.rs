@@ -29,6 +29,8 @@ pub struct SourceSetup {
     pub remote: Option<RemoteKeys>,
     /// Whether the signature of a compressed body covers the compressed or the decompressed bytes.
     pub signed_body: SignedBody,
+    /// The maximum size of a decompressed body, if it differs from that of the sandbox.
+    pub max_body: Option<usize>,
     /// The format of the challenges that the host may sign. If this is `None`, the response to a handshake must not
     /// contain a MAC.
     pub challenge: Option<ChallengeSpec>,

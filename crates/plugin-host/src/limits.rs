@@ -43,6 +43,8 @@ const FUEL_A_BYTE: u64 = 160;
 /// The number of copies of the body that the memory and output limits allow for. A plugin may read the body, decode it,
 /// and assemble the signed message from it.
 const COPIES: usize = 6;
+/// The size to which a source can raise its own limit. Sandboxes reserve only address space for it.
+const MAX_SOURCE_BODY: usize = 32 << 20;
 /// Additional wall-clock time per megabyte of the body, enough even for a busy machine.
 const LONGER_A_MEGABYTE: Duration = Duration::from_millis(500);
 /// The body size from which running out of fuel or memory may be the sender's fault. With a smaller body, only a faulty
@@ -53,7 +55,7 @@ impl SandboxLimits {
     /// Returns the memory that a sandbox needs for the largest allowed body.
     pub(super) fn most_memory(&self) -> usize {
         self.memory
-            .saturating_add(self.max_body.saturating_mul(COPIES))
+            .saturating_add(self.max_body.max(MAX_SOURCE_BODY).saturating_mul(COPIES))
     }
 
     /// Returns the limits for a delivery whose body has `bytes` bytes.

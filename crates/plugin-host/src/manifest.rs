@@ -50,6 +50,8 @@ pub struct Manifest {
     pub signature_header: Option<String>,
     /// How long the provider waits for a response, in milliseconds.
     pub timeout_ms: Option<u64>,
+    /// The size of the largest body that the provider documents, in bytes.
+    pub max_body_bytes: Option<usize>,
     /// The delay before the provider's first retry, in milliseconds.
     pub first_retry_ms: Option<u64>,
     /// How long the provider keeps retrying, in seconds.

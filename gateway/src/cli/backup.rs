@@ -10,6 +10,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use hookgate_history::HistoryError;
+use hookgate_payloads::Directory;
 
 use super::admin_client::{AdminAddress, AdminClientError, exit_code};
 use crate::backup::BackupError;
@@ -25,6 +26,9 @@ const HISTORY: &str = "history";
 
 /// The name of the control store's directory in a backup.
 const CONTROL: &str = "control";
+
+/// The name of the payload store's directory in a backup.
+const PAYLOADS: &str = "payloads";
 
 /// The arguments of `backup`.
 #[derive(Debug, clap::Args)]
@@ -51,8 +55,20 @@ fn back_up(
 ) -> Result<(), AdminClientError> {
     let directory = &command.directory;
     BackupTarget::expect_unused(directory)?;
-    let sources = sources::open(&command.admin)?;
     let settings = command.admin.running_settings()?;
+    let payloads = settings.as_ref().and_then(|settings| {
+        settings
+            .payloads
+            .as_ref()?
+            .directory()
+            .filter(|directory| directory.exists())
+    });
+    // Objects are copied both before and after the other stores, because spilled events move to the queue meanwhile.
+    let target = payloads
+        .map(|_| BackupTarget::create(directory))
+        .transpose()?;
+    let mut objects = copy_payloads(payloads.zip(target.as_ref()), err)?;
+    let sources = sources::open(&command.admin)?;
     let history = settings
         .as_ref()
         .and_then(|settings| settings.worker.sections.history_directory());
@@ -64,11 +80,13 @@ fn back_up(
     if sources.iter().all(|source| source.stores.is_empty())
         && history.is_none()
         && control.is_none()
+        && payloads.is_none()
     {
         return Err(BackupError::NoData.into());
     }
-    let target = BackupTarget::create(directory)?;
+    let target = target.map_or_else(|| BackupTarget::create(directory), Ok)?;
     let copied = copy_all(sources, target.staging(), err)?;
+    objects += copy_payloads(payloads.zip(Some(&target)), err)?;
     // The tenants are copied after the events, so that each event's tenant is in the backup.
     let tenants = control
         .map(|directory| hookgate_control::back_up(directory, &target.staging().join(CONTROL)));
@@ -76,18 +94,7 @@ fn back_up(
     // The history is last, so that it has all events of the other stores.
     let history = history.map(|directory| copy_history(&directory, target.staging(), err));
     target.publish()?;
-    for store in BackupStore::ALL {
-        let name = store.name();
-        match copied.iter().find(|(found, _)| *found == store) {
-            Some((_, contents)) => {
-                writeln!(out, "{name}: {contents} ({})", size(&directory.join(name)))
-            }
-            None => writeln!(
-                out,
-                "{name}: not included, because this configuration has no such store on this machine"
-            ),
-        }?;
-    }
+    print_stores(&copied, payloads.map(|_| objects), directory, out)?;
     if let Some(tenants) = tenants {
         let (plural, size) = (
             if tenants == 1 { "" } else { "s" },
@@ -108,7 +115,8 @@ fn back_up(
         (None, None) => writeln!(
             out,
             "{HISTORY}: not included, because it cannot be copied with `--admin`\n\
-             {CONTROL}: not included, for the same reason"
+             {CONTROL}: not included, for the same reason\n\
+             {PAYLOADS}: not included, for the same reason"
         )?,
         (None | Some(Err(HistoryError::Missing(_))), _) => {}
         (Some(Err(error)), _) => return Err(BackupError::History(error).into()),
@@ -118,6 +126,50 @@ fn back_up(
         out,
         "The backup in {path} is complete ({total})."
     )?)
+}
+
+fn print_stores(
+    copied: &CopiedStores,
+    objects: Option<u64>,
+    directory: &Path,
+    out: &mut dyn Write,
+) -> std::io::Result<()> {
+    for store in BackupStore::ALL {
+        let name = store.name();
+        match copied.iter().find(|(found, _)| *found == store) {
+            Some((_, contents)) => {
+                writeln!(out, "{name}: {contents} ({})", size(&directory.join(name)))
+            }
+            None => writeln!(
+                out,
+                "{name}: not included, because this configuration has no such store on this machine"
+            ),
+        }?;
+    }
+    if let Some(objects) = objects {
+        let plural = if objects == 1 { "" } else { "s" };
+        writeln!(
+            out,
+            "{PAYLOADS}: {objects} object{plural} ({})",
+            size(&directory.join(PAYLOADS))
+        )?;
+    }
+    Ok(())
+}
+
+/// Copies the objects that the backup does not have yet, and returns their number.
+fn copy_payloads(
+    payloads: Option<(&Path, &BackupTarget)>,
+    err: &mut dyn Write,
+) -> Result<u64, BackupError> {
+    let Some((directory, target)) = payloads else {
+        return Ok(0);
+    };
+    let job = || Directory::new(directory).copy_new(&target.staging().join(PAYLOADS));
+    Ok(with_progress([job], target.staging(), err)
+        .map_err(BackupError::at(directory))?
+        .iter()
+        .sum())
 }
 
 /// Copies all sources at the same time, because a process drops a client that does not read its stream.

@@ -17,6 +17,7 @@ use uuid::Uuid;
 use super::admin_client::{AdminAddress, AdminClient, AdminClientError, exit_code, runtime};
 use super::cursor::QueueCursor;
 use super::source;
+use crate::http::admin::OBJECTS_PATH;
 use crate::http::client::{self, ClientError, Endpoint, UrlError};
 
 /// Number of events fetched per request. It is small because each event can be as large as the queue's maximum message.
@@ -186,12 +187,26 @@ impl EventForwarder<'_> {
 
     async fn take(&mut self, event: ListedEvent) -> Result<(), AdminClientError> {
         let (sequence, attributes) = (event.sequence, event.attributes.into_iter());
-        let message = Message {
+        let mut message = Message {
             deduplication_id: event.deduplication_id,
             group_id: event.group_id,
             attributes: attributes.map(|(name, it)| (name.into(), it)).collect(),
             body: event.body.into(),
         };
+        if let Some(at) = message.object_location() {
+            let target = format!("{OBJECTS_PATH}{}/{}", at.bucket, at.key);
+            match client::get_as(self.from.token.as_ref(), self.from.address, &target).await {
+                Ok((http::StatusCode::OK, object)) => message = message.with_object(object),
+                failed => {
+                    let cause = failed
+                        .map_or_else(|error| error.to_string(), |(status, _)| status.to_string());
+                    return self.say(&format!(
+                        "{sequence}  skipped: the payload store did not return {}: {cause}",
+                        at.key
+                    ));
+                }
+            }
+        }
         let event = match Received::read(&message) {
             Ok(event) => event,
             Err(error) => return self.say(&format!("{sequence}  skipped: {error}")),

@@ -10,6 +10,7 @@ use hookgate_message::escape;
 use super::admin_client::{AdminAddress, AdminClientError, exit_code, runtime};
 use super::table;
 use crate::http::admin::status::{QueueStatus, SourceStatus, StatusReport};
+use crate::spill::SpillStatus;
 
 /// The maximum number of rows in each table.
 const MAX_ROWS: usize = 8;
@@ -55,6 +56,9 @@ fn print(report: StatusReport, out: &mut dyn Write) -> io::Result<()> {
     print_sources(report.sources, out)?;
     if let Some(queue) = &report.queue {
         print_queue(queue, out)?;
+    }
+    if let Some(spill) = report.spill {
+        print_spill(spill, out)?;
     }
     match report.worker {
         Some(worker) => print_worker(worker, out),
@@ -114,6 +118,23 @@ fn print_queue(queue: &QueueStatus, out: &mut dyn Write) -> io::Result<()> {
         write!(out, ", {count} in the dead-letter queue")?;
     }
     writeln!(out, " (backpressure: {})", queue.pressure)
+}
+
+fn print_spill(spill: SpillStatus, out: &mut dyn Write) -> io::Result<()> {
+    match spill.events {
+        0 => write!(out, "Spill:   nothing")?,
+        events => write!(
+            out,
+            "Spill:   {events} event{} ({} KiB), the oldest for {}",
+            if events == 1 { "" } else { "s" },
+            spill.bytes >> 10,
+            age(spill.oldest_seconds)
+        )?,
+    }
+    match spill.damaged {
+        0 => writeln!(out),
+        count => writeln!(out, "; {count} damaged and set aside"),
+    }
 }
 
 fn print_worker(

@@ -18,7 +18,9 @@ use super::queue::Queue;
 use super::secret::{SecretRef, SecretRefs};
 use super::store::Store;
 use crate::delivery::Ordering;
-use crate::tenants::{ClaimOutage, InFlightPolicy, NoEventId, RepeatPolicy, SameIdPolicy};
+use crate::tenants::{
+    ClaimOutage, InFlightPolicy, NoEventId, OverloadPolicy, RepeatPolicy, SameIdPolicy,
+};
 
 /// The root of the configuration file.
 #[derive(Default, Deserialize)]
@@ -60,6 +62,8 @@ pub(crate) struct Config {
     pub horizon: tables::Horizon,
     /// The history of deliveries, events and attempts.
     pub history: Option<tables::History>,
+    /// The store for large and spilled events.
+    pub payloads: Option<tables::Payloads>,
 }
 
 /// The listener that receives deliveries from providers.
@@ -73,7 +77,7 @@ pub(crate) struct Server {
     pub tls_certificate: Option<PathBuf>,
     /// The certificate's private key in PEM format, as a file path or `"env:NAME"`. Required with `tls_certificate`.
     pub tls_key: Option<PathBuf>,
-    /// Maximum size of a request body. Default `"1MiB"`. Larger requests get 413.
+    /// Maximum size of a request body, unless its source has its own `max_body`. Default `"1MiB"`. Larger requests get 413.
     pub max_body: Option<Size>,
     /// Maximum size of the request line and headers. Default `"32KiB"`. Values below 8 KiB are treated as 8 KiB. Larger
     /// requests get 431.
@@ -103,7 +107,7 @@ pub(crate) struct Server {
     pub max_requests: usize,
     /// Maximum total memory for deliveries in flight, counted as their bytes arrive. Default `"256MiB"`. One source may
     /// use a quarter and one connection an eighth, but always enough for one body of `max_body`. Deliveries that exceed
-    /// the budget get 503.
+    /// the budget get 503, but [large bodies](../guides/large-events.md#limits) wait for room.
     pub memory_budget: Size,
     /// How long the gateway keeps serving after SIGTERM before it closes connections. `/readyz` fails during this time.
     /// Default `"10s"`. It should exceed the time that the load balancer needs to notice the failure.
@@ -332,6 +336,13 @@ pub(crate) struct Source {
     /// `"forward"`: queue the event, flagged `possible-duplicate`. Only the queue's deduplication window then
     /// suppresses duplicates.
     pub claim_outage: ClaimOutage,
+    /// How to handle an authentic event that cannot be queued now. `"reject"`: ask the provider to retry. `"spill"`:
+    /// [store it](../guides/spill.md) in `[payloads]`, accept it, and queue it later. Default `"spill"` if there is a
+    /// payload store and the provider never retries, otherwise `"reject"`.
+    pub overload: Option<OverloadPolicy>,
+    /// Maximum size of a request body, up to `"32MiB"` and half of `server.memory_budget`. Default: `server.max_body`. With
+    /// a [payload store](../guides/large-events.md), the default is the provider's documented maximum if that is larger.
+    pub max_body: Option<Size>,
     /// How to handle a delivery of an event that was accepted more than `redelivery_after` ago. `"suppress"` (default):
     /// treat it as a duplicate. `"forward"`: treat it as a manually requested redelivery, and queue the event again.
     /// Use `"forward"` only if the provider never retries automatically, or has stopped retrying by then.

@@ -12,6 +12,9 @@ use crate::tenants::{RateLimit, TenantLimits};
 /// The default of `max_backlog`.
 const MAX_BACKLOG: u64 = 1_000_000;
 
+/// The default of `max_spill`.
+const MAX_SPILL: usize = 1 << 30;
+
 /// The longest time in which a tenant may be left to regain its burst. The rate limiter counts nanoseconds in 64 bits.
 const MAX_REFILL: Duration = Duration::from_hours(24 * 366);
 
@@ -26,11 +29,14 @@ pub(crate) struct Limits {
     /// The number of new events that are accepted at once after an idle period. Default: the number in `rate`, rounded
     /// up.
     pub burst: Option<u32>,
-    /// Maximum size of a request body. Larger requests get 413. Default: `server.max_body`, which also applies.
+    /// Maximum size of a request body. Larger requests get 413. Default: the source's `max_body`, which also applies.
     pub max_body: Option<Size>,
     /// The number of events in [the backlog](../guides/backlog.md) from which new events get 429. Default 1000000. 0
     /// means no limit.
     pub max_backlog: Option<u64>,
+    /// Maximum total size of the tenant's [spilled events](../guides/spill.md), each of which counts as at least 4 KiB.
+    /// Further events get 429. Default `"1GiB"`.
+    pub max_spill: Option<Size>,
 }
 
 /// A number of events per period of time.
@@ -100,6 +106,11 @@ impl Limits {
                 .and_then(|rate| rate.with_burst(burst)),
             max_body: self.max_body.or(defaults.max_body).map(|size| size.0),
             max_backlog: Some(max_backlog).filter(|max| *max > 0),
+            max_spill: Some(
+                self.max_spill
+                    .or(defaults.max_spill)
+                    .map_or(MAX_SPILL, |size| size.0) as u64,
+            ),
         }
     }
 }
@@ -121,6 +132,10 @@ pub(super) fn validate<'a>(
         for (key, is_zero) in [
             ("burst", limits.burst == Some(0)),
             ("max_body", max_body == Some(0)),
+            (
+                "max_spill",
+                limits.max_spill.is_some_and(|size| size.0 == 0),
+            ),
         ] {
             if is_zero {
                 problems.add_new(Problem::error(

@@ -184,6 +184,8 @@ pub(super) fn policy(
             .in_flight
             .unwrap_or_else(|| provider.in_flight(floor)),
         claim_outage: source.claim_outage,
+        max_body: None,
+        spills: false,
         history: source.history.clone(),
         redelivery_after: source
             .redelivery

@@ -22,7 +22,7 @@ const INTRO: &str = "\
      UPDATE=1 make test FILTER=config::reference -->
 
 This page describes the sections of `hookgate.toml` that receive and queue events. The sections that deliver them, such as
-`[destinations]`, `[[routes]]` and `[worker]`, are in the [worker's reference](worker.md), and so is `[history]`.
+`[destinations]`, `[[routes]]` and `[worker]`, are in the [worker's reference](worker.md), and so are `[history]` and `[payloads]`.
 
 Hookgate is configured with one TOML file. Unknown keys are errors. Durations and sizes are strings with a unit, such as
 `\"300s\"`, `\"5m\"`, `\"15days\"`, `\"512KiB\"` or `\"1MiB\"`. A bare number is an error. Relative paths are resolved against the
@@ -41,7 +41,7 @@ secrets.secret = [\"env:GITHUB_WEBHOOK_SECRET\"]
 ";
 
 /// The types that are written as strings.
-const ENUMS: [&str; 11] = [
+const ENUMS: [&str; 12] = [
     "StoreKind",
     "QueueKind",
     "Ordering",
@@ -50,6 +50,7 @@ const ENUMS: [&str; 11] = [
     "RepeatPolicy",
     "InFlightPolicy",
     "ClaimOutage",
+    "OverloadPolicy",
     "Redelivery",
     "SignedBody",
     "LimitsFrom",

@@ -13,6 +13,7 @@ use hookgate_consumer::hosted::WorkerSections;
 use hookgate_net::aws::AwsSettings;
 use hookgate_net::proxy::Proxy;
 use hookgate_net::tls::server::TlsFiles;
+use hookgate_payloads::PayloadLocation;
 use hookgate_plugin_host::crypto::KeyForm;
 use hookgate_plugin_host::keys::HostPattern;
 use hookgate_plugin_host::{SandboxLimits, SignedBody};
@@ -26,7 +27,8 @@ use crate::pipeline::Timing;
 use crate::providers::registry::PinnedDigests;
 use crate::queue::consume::QueuePolicy;
 use crate::tenants::{
-    ClaimOutage, InFlightPolicy, NoEventId, RepeatPolicy, SameIdPolicy, SourceHistory, TenantLimits,
+    ClaimOutage, InFlightPolicy, NoEventId, OverloadPolicy, RepeatPolicy, SameIdPolicy,
+    SourceHistory, TenantLimits,
 };
 use crate::{http, pressure};
 
@@ -141,6 +143,8 @@ pub struct Settings {
     pub timing: Timing,
     /// The maximum size of a queue message, in bytes.
     pub max_message: usize,
+    /// The store for large and spilled events, if there is one.
+    pub payloads: Option<PayloadLocation>,
     /// The sources of all tenants.
     pub sources: Vec<SourceSettings>,
 }
@@ -280,6 +284,7 @@ impl Settings {
             "[queue.pressure]": pressure;
             "[aws]": aws_endpoint, secrets_at;
             "[fetch]": fetch;
+            "[payloads]": payloads;
         }
         sections
     }
@@ -381,6 +386,10 @@ pub struct SourceSettings {
     pub in_flight: Option<InFlightPolicy>,
     /// The policy while the claim store is unreachable.
     pub claim_outage: ClaimOutage,
+    /// The policy for an event that cannot be queued now. If `None`, the plugin decides.
+    pub overload: Option<OverloadPolicy>,
+    /// The maximum size of a request body. If `None`, the default applies.
+    pub max_body: Option<usize>,
     /// Whether a late delivery of an accepted event queues the event again.
     pub redelivery: bool,
     /// The time after acceptance from which a delivery counts as late. If `None`, the default applies.

@@ -14,7 +14,7 @@ const ATTRIBUTES: usize = 12 << 10;
 pub(super) fn contradiction(config: &Config) -> Option<Problem> {
     let (body, message) = (config.server.max_body(), config.queue.max_message.0);
     let is_chosen = body != ConnectionLimits::default().max_body || message < MAX_MESSAGE;
-    if !is_chosen || body == 0 || message == 0 {
+    if !is_chosen || config.payloads.is_some() || body == 0 || message == 0 {
         return None;
     }
     let text = message.saturating_sub(ATTRIBUTES);

@@ -5,6 +5,7 @@
 
 mod handshakes;
 mod options;
+mod payloads;
 mod plugins;
 mod secrets;
 mod signatures;
@@ -110,8 +111,9 @@ fn prepare(
     };
     let manifest = plugin.manifest();
     let provider = ProviderFacts::of(manifest);
-    let policy = policy::policy(source, &provider, &settings.timing);
+    let mut policy = policy::policy(source, &provider, &settings.timing);
     let mut problems = check_manifest(source, manifest, &policy, &path);
+    problems.extend(payloads::apply(&mut policy, source, manifest, settings));
     let secrets = secrets::read(source, manifest, environment, &path, &mut problems);
     problems.extend(policy::check(source, &policy, &provider, &settings.timing));
     let errors: Vec<_> = problems
@@ -181,6 +183,8 @@ fn ready(
         remote,
         signed_body: source.signed_body.unwrap_or(plugin.manifest().signed_body),
         challenge,
+        // This limits decompression before authentication, so the provider's default does not raise it.
+        max_body: source.max_body,
         lines: Some(Box::new(about.telemetry.place())),
     };
     ReadySource {

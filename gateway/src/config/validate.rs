@@ -39,6 +39,10 @@ pub(super) fn validate(mut config: Config, directory: &Path, problems: &mut Prob
         .as_deref()
         .and_then(hookgate_net::aws::queue_region);
     let backend = backends::backend(config, delivers, directory, problems);
+    let aws = AwsSettings {
+        proxy: aws_proxy,
+        ..config.aws.unchecked(queue_region, directory)
+    };
     let settings = Settings {
         role: Role::All,
         api: api::settings(config, &worker, directory, problems),
@@ -65,10 +69,13 @@ pub(super) fn validate(mut config: Config, directory: &Path, problems: &mut Prob
         consumers: listen::consumers(config, directory, problems),
         fetch: fetch(config, directory, problems),
         aws_endpoint: config.aws.endpoint.clone(),
-        secrets_at: AwsSettings {
-            proxy: aws_proxy,
-            ..config.aws.unchecked(queue_region, directory)
-        },
+        payloads: config.payloads.as_ref().and_then(|written| {
+            written
+                .location(directory, aws.clone())
+                .map_err(|problem| problems.add_new(problem))
+                .ok()
+        }),
+        secrets_at: aws,
         secret_refresh: config.aws.secret_refresh(),
         claim_ttl: fixed(config.store.claim_ttl),
         timing: backends::timing(config, problems),
@@ -77,7 +84,7 @@ pub(super) fn validate(mut config: Config, directory: &Path, problems: &mut Prob
     };
     backends::store_ttl(config, &settings.timing, problems);
     problems.add_all(sizes::contradiction(config).into_iter().collect());
-    validate_limits(config, config.server.max_body(), problems);
+    validate_limits(config, &settings, problems);
     if settings.api.is_none() {
         unknown_queue_tenants(config, problems);
     }
@@ -100,11 +107,16 @@ pub(super) fn api_tenant(
         api.default_limits.clone(),
         settings.claim_ttl.map_or(Ttl::Auto, Ttl::Fixed),
     );
-    validate_limits(&config, settings.http.max_body, problems);
+    validate_limits(&config, settings, problems);
     sources::sources(&config, &api.base, problems)
 }
 
-fn validate_limits(config: &Config, max_body: usize, problems: &mut Problems) {
+fn validate_limits(config: &Config, settings: &Settings, problems: &mut Problems) {
+    // With a payload store, the limit of a source may exceed that of the server.
+    let max_body = settings
+        .payloads
+        .as_ref()
+        .map_or(settings.http.max_body, |_| usize::MAX);
     let tenants = config
         .tenants
         .iter()

@@ -174,7 +174,10 @@ impl LoadedConfig {
         let parts = plan.and_then(|plan| {
             let queues = self.remote_queues(plan.visibility(), environment);
             let queues = queues.map_err(|problem| problems.add(problem)).ok()?;
-            Some(WorkerParts { plan, queues })
+            Some(WorkerParts {
+                plan: plan.with_payloads(self.settings.payloads.clone()),
+                queues,
+            })
         });
         (parts, self.located(problems))
     }

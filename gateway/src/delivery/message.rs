@@ -6,7 +6,8 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use hookgate_message::{
     CONTEXT_VERSION, Context, Encoding, HEADERS_CUT, MAX_ATTRIBUTES, METADATA_ONLY, Message,
-    NONCHARACTERS, POSSIBLE_DUPLICATE, Plugin, SAME_CONTENT, SAME_ID, attribute, is_queue_text,
+    NONCHARACTERS, POSSIBLE_DUPLICATE, Plugin, SAME_CONTENT, SAME_ID, SPILLED, attribute,
+    is_queue_text,
 };
 use http::header::CONNECTION;
 use http::{HeaderName, HeaderValue, Method};
@@ -76,6 +77,8 @@ pub struct Flags {
     pub same_content: bool,
     /// The history must not store the headers and the body.
     pub metadata_only: bool,
+    /// The event comes from the spill.
+    pub spilled: bool,
 }
 
 impl Envelope<'_> {
@@ -123,6 +126,37 @@ impl Envelope<'_> {
         }
     }
 
+    /// Updates a message that was built earlier with everything that the claim decides.
+    pub fn update(&self, mut message: Message) -> Message {
+        message.deduplication_id = self.key.deduplication_id(self.generation);
+        self.group_id.clone_into(&mut message.group_id);
+        if let Some((_, id)) = message
+            .attributes
+            .iter_mut()
+            .find(|(name, _)| name == attribute::ID)
+        {
+            self.key.public_id().clone_into(id);
+        }
+        let added = [
+            (self.flags.possible_duplicate, POSSIBLE_DUPLICATE),
+            (self.flags.same_id, SAME_ID),
+            (self.flags.spilled, SPILLED),
+        ];
+        message.edit_context(|context| {
+            context.insert("generation".into(), self.generation.into());
+            context.insert("effect".into(), self.effect.as_str().into());
+            if let Some(serde_json::Value::Array(flags)) = context.get_mut("flags") {
+                flags.extend(
+                    added
+                        .into_iter()
+                        .filter(|(is_set, _)| *is_set)
+                        .map(|(_, flag)| flag.into()),
+                );
+            }
+        });
+        message
+    }
+
     fn event_type(&self) -> String {
         let kind = self.event.event_type.as_deref().and_then(carried);
         format!("{}.{}", self.plugin, kind.as_deref().unwrap_or("event"))
@@ -135,7 +169,7 @@ impl Envelope<'_> {
 
     /// Builds the JSON of the `hookgate` attribute in one pass. Headers that would exceed the size limit are omitted.
     fn context(&self, encoding: Encoding) -> String {
-        const LONGEST_END: &str = r#"],"flags":["possible-duplicate","same-id","same-content","headers-cut","metadata-only"]}"#;
+        const LONGEST_END: &str = r#"],"flags":["possible-duplicate","same-id","same-content","headers-cut","metadata-only","spilled"]}"#;
         let (event, delivery) = (self.event, self.delivery);
         let sequence = event.sequence.as_deref().and_then(carried);
         let id = event.id.as_deref().and_then(as_sent);

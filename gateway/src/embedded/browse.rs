@@ -26,6 +26,22 @@ impl Embedded {
         found.map_err(|error| QueueError::Refused(error.to_string()))
     }
 
+    /// Returns when the oldest message of both queues was sent, or `now` if there is none. This reads every message.
+    pub fn earliest_sent_at(&self, now: u64) -> Result<u64, QueueError> {
+        self.browse(|transaction| {
+            let mut earliest = now;
+            for queue in QueueId::ALL {
+                for entry in transaction
+                    .open_table(record::queue(queue))?
+                    .range(0_u64..)?
+                {
+                    earliest = earliest.min(record::decode_message(entry?.1.value())?.sent_at);
+                }
+            }
+            Ok(earliest)
+        })
+    }
+
     /// Returns the `ce-id`s of the unexpired claims whose key is derived from the id of `event` and the claim's content.
     pub(super) fn ids_with_content(&self, event: &EventKey) -> Result<Vec<String>, QueueError> {
         let now = self.clock.wall_ms();

@@ -29,6 +29,7 @@ use serde_json::{Value, json};
 use tokio::time::timeout;
 use uuid::Uuid;
 
+use super::objects::ObjectServer;
 use super::{MemoryAccount, RequestHandler, closing};
 use crate::backend::Backend;
 use crate::pipeline::Gateway;
@@ -42,6 +43,9 @@ use query::Query;
 
 /// The header that a `POST` to `/claims/KEY` must have to make the gateway forget the claim.
 pub const FORGET_HEADER: &str = "hookgate-forget";
+
+/// The path below which the body of a large event is served, by the bucket and the key in its pointer.
+pub const OBJECTS_PATH: &str = "/events/objects/";
 
 /// The paths at which the gateway exposes events.
 const GATEWAY_PATHS: [&str; 3] = ["/events", "/claims/", "/rejects"];
@@ -67,12 +71,14 @@ pub struct AdminHandler<B> {
     /// False in the worker role, which has no events, claims or rejections to show.
     is_gateway: bool,
     backups: Option<BackupEndpoint>,
+    objects: ObjectServer,
 }
 
 impl<B: Backend> AdminHandler<B> {
     /// Creates the admin handler for a gateway.
     pub fn new(gateway: Arc<Gateway<B>>, readiness: Arc<Readiness>, access: AdminAccess) -> Self {
         Self {
+            objects: ObjectServer::new(gateway.payloads.clone()),
             gateway,
             readiness,
             access,
@@ -95,6 +101,10 @@ impl<B: Backend> AdminHandler<B> {
 
     fn metrics(&self) -> Response<Full<Bytes>> {
         self.gateway.pressure.export();
+        self.gateway
+            .spill_status()
+            .unwrap_or_default()
+            .export(&self.gateway.telemetry);
         let mut text = self.gateway.telemetry.encode();
         if let Some(worker) = self.worker.get() {
             text.truncate(text.trim_end_matches("# EOF\n").len());
@@ -308,6 +318,9 @@ impl<B: Backend> AdminHandler<B> {
         }
         if ![Method::GET, Method::HEAD].contains(request.method()) {
             return admin::text(StatusCode::METHOD_NOT_ALLOWED, "method not allowed\n");
+        }
+        if let Some(object) = request.uri().path().strip_prefix(OBJECTS_PATH) {
+            return self.objects.get(object).await;
         }
         match request.uri().path() {
             "/healthz" => admin::healthy(),

@@ -3,12 +3,16 @@
 //!
 //! There is a total limit, a limit per source and a limit per connection, so that no sender can starve the others. The
 //! number of requests in flight is limited in the same way, because a request without a body also uses resources.
-//! Nothing waits for capacity: a request that exceeds a limit is rejected, and the sender retries.
+//! A request that exceeds a limit is rejected, and the sender retries.
+//!
+//! The exception is a body above `server.max_body`. Many of those would each fill a part of the budget, and all fail. After
+//! its first part has arrived, such a body therefore waits until there is room for all of it.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use dashmap::DashMap;
+use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore};
 
 use super::ConnectionLimits;
 use crate::pressure::LocalLoad;
@@ -17,6 +21,8 @@ use crate::pressure::LocalLoad;
 const OF_SOURCE: usize = 4;
 /// One connection may use an eighth of the budget, which is half of a source's limit.
 const OF_CONNECTION: usize = 8;
+/// Large bodies may use half of the budget.
+const OF_LARGE: usize = 2;
 
 /// A counter of bytes or requests in use. An increase fails if it would exceed the given limit.
 #[derive(Debug, Default)]
@@ -40,6 +46,10 @@ impl Usage {
 pub struct MemoryAccount {
     bytes: Usage,
     requests: Usage,
+    /// The room for large bodies, with one permit for each byte.
+    large: OnceLock<Arc<Semaphore>>,
+    /// Held while a large body on this connection waits.
+    waiting: Mutex<()>,
 }
 
 /// The maximum bytes and requests for one [`MemoryAccount`].
@@ -91,6 +101,7 @@ impl MemoryBudget {
             parts: [Arc::clone(&self.all), of_source, Arc::clone(connection)],
             requests: 0,
             bytes: 0,
+            large: None,
         };
         share.begin().then_some(share)
     }
@@ -103,6 +114,8 @@ pub(super) struct BudgetShare {
     /// The number of accounts in `parts` that count this request. All three do, unless the request was rejected.
     requests: usize,
     bytes: usize,
+    /// The size of a large body, which is charged only to the whole listener, and its permits.
+    large: Option<(usize, [OwnedSemaphorePermit; 2])>,
 }
 
 impl BudgetShare {
@@ -119,6 +132,35 @@ impl BudgetShare {
     /// Returns the number of bytes charged to this request.
     pub fn bytes(&self) -> usize {
         self.bytes
+    }
+
+    /// Returns whether half of the source's limit, or half of the whole budget, is in use.
+    pub fn is_crowded(&self) -> bool {
+        self.parts[..2]
+            .iter()
+            .zip(self.budget.most)
+            .any(|(part, most)| part.bytes.0.load(Ordering::Relaxed) > most.bytes / 2)
+    }
+
+    /// Waits for room for a large body, and adds its size to the share. The source's small deliveries keep their room.
+    pub async fn reserve_large(&mut self, bytes: usize) -> Option<()> {
+        let ([all, source, connection], most) = (&self.parts, self.budget.most);
+        // Two HTTP/2 streams that are not being read would use up the flow control window of their connection.
+        let _waiting = connection.waiting.try_lock().ok()?;
+        let acquire = |account: &MemoryAccount, limit: usize| {
+            let room = account
+                .large
+                .get_or_init(|| Arc::new(Semaphore::new(limit.min(Semaphore::MAX_PERMITS))));
+            Arc::clone(room).acquire_many_owned(u32::try_from(bytes.min(limit)).unwrap_or(u32::MAX))
+        };
+        let permits = [
+            acquire(source, most[1].bytes).await.ok()?,
+            acquire(all, most[0].bytes / OF_LARGE).await.ok()?,
+        ];
+        all.bytes.take(bytes, most[0].bytes).then_some(())?;
+        self.budget.load.holds(bytes);
+        self.large = Some((bytes, permits));
+        Some(())
     }
 
     /// Increases the request's share to `bytes` in total. Returns `false` if that would exceed a limit.
@@ -146,6 +188,10 @@ impl Drop for BudgetShare {
         for part in &self.parts[..self.requests] {
             part.requests.give(1);
         }
+        if let Some((bytes, _)) = self.large {
+            self.parts[0].bytes.give(bytes);
+            self.budget.load.frees(bytes);
+        }
         self.budget.load.frees(self.bytes);
     }
 }
@@ -171,6 +217,26 @@ mod tests {
         connection: &Arc<MemoryAccount>,
     ) -> Option<BudgetShare> {
         budget.share(source, connection)
+    }
+
+    #[test]
+    fn large_bodies_wait_for_their_source_and_for_half_of_the_budget() {
+        use futures_util::FutureExt as _;
+        let budget = budget(40_000, 100);
+        let reserve = |source| {
+            let mut share = share(&budget, source, &Arc::default()).unwrap();
+            share.reserve_large(9000).now_or_never()?.unwrap();
+            Some(share)
+        };
+        let held = ["a", "a", "b", "c"].map(reserve);
+        assert_eq!(
+            held.each_ref().map(Option::is_some),
+            [true, false, true, false]
+        );
+        assert!(share(&budget, "a", &Arc::default()).unwrap().grow_to(5000));
+        drop(held);
+        assert!(reserve("c").is_some());
+        assert_eq!(budget.load.bytes(), 0);
     }
 
     #[test]

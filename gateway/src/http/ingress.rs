@@ -1,19 +1,18 @@
 //! Receives deliveries over HTTP: finds the source, applies the limits and reads the body. The pipeline then decides
 //! whether to accept the delivery.
 
+mod body;
 mod early_reject;
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use hookgate_control::Follower;
 use hookgate_process::log::LogContext;
 use http::request::Parts;
 use http::{Method, Request, Response};
-use http_body_util::BodyExt;
 use hyper::body::{Body, Incoming};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 
 use super::budget::{BudgetShare, MemoryAccount, MemoryBudget};
 use super::response_body::{ResponseBody, response};
@@ -153,7 +152,7 @@ impl<B: Backend> Ingress<B> {
                     headers: head.headers,
                     body,
                 });
-                let hold = Box::new(share);
+                let hold = Arc::new(share);
                 self.gateway.deliver(source, delivery, arrived, hold).await
             }
             Err(unread) => self.refuse_unread(&unread, source, &head, announced, (id, received_at)),
@@ -189,7 +188,7 @@ impl<B: Backend> Ingress<B> {
             .limits
             .max_body
             .unwrap_or(usize::MAX)
-            .min(self.limits.max_body);
+            .min(source.policy.max_body.unwrap_or(self.limits.max_body));
         if announced > max_body as u64 {
             return Err(EarlyReject::TooLarge {
                 size: announced,
@@ -205,94 +204,6 @@ impl<B: Backend> Ingress<B> {
         }
         let body = self.read(body, max_body, arrived, &mut share).await?;
         Ok((body, share))
-    }
-
-    /// Reads a body and counts its bytes as they arrive, because the declared length may be false. A body that arrives
-    /// in a single frame is not copied.
-    async fn read(
-        &self,
-        mut body: Incoming,
-        max_body: usize,
-        begun: Instant,
-        share: &mut BudgetShare,
-    ) -> Result<Bytes, EarlyReject> {
-        let announced = body.size_hint().exact();
-        let head = share.bytes();
-        let mut first = Bytes::new();
-        let mut all = Vec::new();
-        loop {
-            let read = first.len() + all.len();
-            let due = self.due(begun, read);
-            let too_slow = EarlyReject::TooSlow { read, announced };
-            let Ok(frame) = timeout_at(due, body.frame()).await else {
-                return Err(too_slow);
-            };
-            let Some(frame) = frame else {
-                break;
-            };
-            // The sender has disconnected or sent invalid HTTP, so it will not read the response.
-            let Ok(frame) = frame else {
-                return Err(too_slow);
-            };
-            let Ok(data) = frame.into_data() else {
-                continue;
-            };
-            // An endless series of empty HTTP/2 frames is always ready, so `timeout_at` would never fire.
-            if data.is_empty() && Instant::now() >= due {
-                return Err(too_slow);
-            }
-            let size = read + data.len();
-            if size > max_body {
-                return Err(EarlyReject::TooLarge {
-                    size: size as u64,
-                    max_body,
-                });
-            }
-            let holds = self.capacity(read, all.capacity(), data.len());
-            if !share.grow_to(head + holds) {
-                return Err(EarlyReject::NoRoom { read });
-            }
-            if read == 0 {
-                first = data;
-                continue;
-            }
-            all.reserve_exact(holds - all.len());
-            all.extend_from_slice(&std::mem::take(&mut first));
-            all.extend_from_slice(&data);
-        }
-        Ok(if all.is_empty() {
-            first
-        } else {
-            Bytes::from(all)
-        })
-    }
-
-    /// Returns the buffer capacity for the `read` bytes received so far plus `more`. If the current capacity `so_far`
-    /// is too small, it is at least doubled, up to `max_body`, so that the body is not copied for every frame.
-    fn capacity(&self, read: usize, so_far: usize, more: usize) -> usize {
-        let needed = read + more;
-        if needed <= so_far || read == 0 {
-            return needed.max(so_far);
-        }
-        needed.max(2 * so_far).min(self.limits.max_body)
-    }
-
-    /// Returns the deadline for the next bytes of a body, given that `read` bytes have arrived.
-    fn due(&self, begun: Instant, read: usize) -> Instant {
-        let ConnectionLimits {
-            body_timeout,
-            body_grace,
-            min_body_rate,
-            ..
-        } = self.limits;
-        let allowed = match min_body_rate {
-            0 => body_timeout,
-            rate => {
-                let ms = (read as u64).saturating_mul(1000) / rate as u64;
-                body_timeout.min(body_grace + Duration::from_millis(ms))
-            }
-        };
-        begun + allowed
     }
 }
 

@@ -1,5 +1,5 @@
 //! The SQS-compatible listener. It serves the embedded queues over the SQS protocol (AWS JSON 1.0), so that SQS
-//! consumers work without changes.
+//! consumers work without changes. It also answers S3's `GetObject` for the bodies of large events.
 //!
 //! Every request must be signed with an access key. Consumers can receive messages but cannot send any, because only
 //! the gateway writes to the queues. The size of a request is limited before it is read, and long polls end when the
@@ -17,17 +17,19 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
+use hookgate_payloads::PayloadStore;
 use hookgate_process::clock::SharedClock;
 use hookgate_process::outage::OutageLog;
 use http::request::Parts;
-use http::{HeaderValue, Method, Request, Response, header};
+use http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
-use hyper::body::Incoming;
+use hyper::body::{Body as _, Incoming};
 use serde_json::Value;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
+use super::objects::{ObjectServer, s3_error};
 use super::{MemoryAccount, RequestHandler, closing};
 use crate::queue::consume::Consume;
 use crate::telemetry::SharedTelemetry;
@@ -54,6 +56,7 @@ const TARGET: &str = "AmazonSQS.";
 /// The request handler of the SQS-compatible listener.
 pub struct SqsHandler<C> {
     queues: Arc<C>,
+    objects: ObjectServer,
     keys: Arc<ArcSwap<AccessKeys>>,
     clock: SharedClock,
     /// The scheme of the queue URLs in responses: `http` or `https`.
@@ -68,6 +71,7 @@ impl<C: Consume> SqsHandler<C> {
     /// Creates a handler that serves `queues` to clients that sign with one of `keys`.
     pub fn new(
         queues: Arc<C>,
+        payloads: Option<Arc<PayloadStore>>,
         keys: Arc<ArcSwap<AccessKeys>>,
         clock: SharedClock,
         telemetry: SharedTelemetry,
@@ -75,6 +79,7 @@ impl<C: Consume> SqsHandler<C> {
     ) -> Self {
         Self {
             queues,
+            objects: ObjectServer::new(payloads),
             keys,
             outage: OutageLog::new(Arc::clone(&clock)),
             clock,
@@ -103,6 +108,25 @@ impl<C: Consume> SqsHandler<C> {
         let body = read(body).await?;
         let signer = signature::verify(head, &body, &self.keys.load(), self.clock.wall_ms())?;
         Ok((body, signer))
+    }
+
+    async fn get_object(&self, head: &Parts) -> Response<Full<Bytes>> {
+        let verified = signature::verify(head, b"", &self.keys.load(), self.clock.wall_ms());
+        if let Err(refusal) = verified {
+            self.telemetry.consumer_request("unknown", refusal.code);
+            return s3_error(StatusCode::FORBIDDEN, refusal.code, &refusal.message);
+        }
+        // A client that downloads in parts would take the whole object for each of them.
+        if head.headers.contains_key(header::RANGE) {
+            return s3_error(
+                StatusCode::NOT_IMPLEMENTED,
+                "NotImplemented",
+                "ranges are not supported",
+            );
+        }
+        self.objects
+            .get(head.uri.path().trim_start_matches('/'))
+            .await
     }
 
     async fn answer(&self, head: Parts, body: Incoming) -> Result<Value, SqsError> {
@@ -166,6 +190,13 @@ impl<C: Consume> RequestHandler for SqsHandler<C> {
         _: &Arc<MemoryAccount>,
     ) -> Response<Full<Bytes>> {
         let (head, body) = request.into_parts();
+        if signature::is_for_s3(&head) {
+            return closing(
+                self.get_object(&head).await,
+                head.version,
+                !body.is_end_stream(),
+            );
+        }
         let (version, reads_xml) = (head.version, query_protocol::is_used_by(&head));
         match self.answer(head, body).await {
             Ok(answer) => json(&answer),

@@ -83,7 +83,9 @@ impl<B: Backend> Gateway<B> {
             self.pressure.give_back(&source.tenant);
             (OverloadLimit::Rate, retry_after(wait))
         };
-        self.telemetry.limited(&source.metrics, limit.name());
+        if !source.policy.spills {
+            self.telemetry.limited(&source.metrics, limit.name());
+        }
         Some(Outcome::Overloaded { retry_after, limit })
     }
 }

@@ -23,6 +23,9 @@ impl<B: Backend> Gateway<B> {
             StepResult::Goes => {}
             ended => return ended,
         }
+        if let Err(outcome) = self.upload(work).await {
+            return StepResult::Ended(outcome);
+        }
         let started = Instant::now();
         let flow = self.transact(atomic, work).await;
         self.telemetry
@@ -41,7 +44,8 @@ impl<B: Backend> Gateway<B> {
             };
             let claim = self.accepted_claim(work, &grant, ClaimToken::new());
             let key = work.key.claim_key().to_owned();
-            let recorded = self.history.is_enabled().then(|| message.clone());
+            let recorded =
+                (self.history.is_enabled() || work.prepared.is_some()).then(|| message.clone());
             failpoint::here(failpoint::BEFORE_CLAIM);
             let accepted = atomic
                 .accept(AcceptRequest {

@@ -36,6 +36,9 @@ impl<B: Backend> Gateway<B> {
 
     /// Records an event whose message is in the queue.
     pub(super) fn record_queued(&self, work: &PendingEvent, message: Message) {
+        if work.prepared.is_some() && message.object().is_some() {
+            self.telemetry.payloads.large_events.inc();
+        }
         if self.history.is_enabled() {
             self.history.event(EventRecord {
                 message,

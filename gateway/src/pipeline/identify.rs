@@ -112,10 +112,12 @@ impl<B: Backend> Gateway<B> {
             delivery,
             event,
             key,
+            prepared: None,
             _hold: hold,
         };
         work.flags.same_content =
             rules.unsigned.contains(&EventPart::Id) && self.is_under_other_id(&work);
+        self.prepare_if_large(&mut work);
         Ok(work)
     }
 
@@ -158,9 +160,15 @@ impl<B: Backend> Gateway<B> {
             return Recurrence::OtherEvent;
         }
         let after = work.source.policy.redelivery_after.zip(claim.accepted_at);
-        let redelivers = after
-            .is_some_and(|(after, at)| self.clock.wall_ms() > at.saturating_add(millis(after)));
-        if redelivers {
+        let time = || work.time(self.clock.wall_ms());
+        let redelivers = after.is_some_and(|(after, at)| time() > at.saturating_add(millis(after)));
+        // Equal content is a new event after the TTL. If either delivery was spilled, the claim may not have expired yet.
+        let is_past_ttl = work.by_content
+            && self.payloads.is_some()
+            && claim
+                .accepted_at
+                .is_some_and(|at| time().abs_diff(at) / 1000 > work.ttl.as_secs());
+        if redelivers || is_past_ttl {
             Recurrence::Redelivery
         } else {
             Recurrence::Copy
@@ -193,7 +201,10 @@ impl<B: Backend> Gateway<B> {
                 "known id, other body"
             );
         }
-        self.record_duplicate(&work.source, work.delivery.id, work.key.public_id());
+        // A spilled delivery may have been queued by its own first attempt, or by another gateway.
+        if !work.flags.spilled || claim.response.as_ref() != Some(&work.response) {
+            self.record_duplicate(&work.source, work.delivery.id, work.key.public_id());
+        }
         Outcome::Duplicate(claim.response.unwrap_or_else(|| work.response.clone()))
     }
 }

@@ -18,7 +18,7 @@ use http::header::CONTENT_ENCODING;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
 
-use crate::delivery::{Delivery, Name};
+use crate::delivery::{Delivery, MAX_MESSAGE, Name};
 use crate::outcome::Outcome;
 use crate::tenants::ReadySource;
 
@@ -47,7 +47,8 @@ fn was_long(handled: &Result<CallResult, PluginFault>) -> bool {
 /// Limits how many threads each tenant can use for slow plugin calls.
 #[derive(Debug)]
 pub(super) struct OffloadPool {
-    tenants: DashMap<Name, Arc<Semaphore>>,
+    /// Each tenant has separate permits for bodies that exceed a message, so that its other deliveries do not wait for them.
+    tenants: DashMap<(Name, bool), Arc<Semaphore>>,
     /// The maximum number of concurrent offloaded calls per tenant.
     each: usize,
 }
@@ -85,7 +86,7 @@ impl OffloadPool {
         } else {
             ready.plugin.handle(delivery, &ready.setup)
         };
-        if was_long(&handled) {
+        if was_long(&handled) && delivery.body.len() <= MAX_MESSAGE {
             let until = u64::try_from((now() + REMEMBERED).as_millis()).unwrap_or(u64::MAX);
             ready.long_until.store(until, Ordering::Relaxed);
         }
@@ -100,9 +101,10 @@ impl OffloadPool {
         delivery: &Arc<Delivery>,
         deadline: Instant,
     ) -> Result<Result<CallResult, PluginFault>, Outcome> {
-        let known = self.tenants.get(tenant).map(|places| Arc::clone(&places));
+        let key = (tenant.clone(), delivery.body.len() > MAX_MESSAGE);
+        let known = self.tenants.get(&key).map(|places| Arc::clone(&places));
         let places = known.unwrap_or_else(|| {
-            let places = self.tenants.entry(tenant.clone());
+            let places = self.tenants.entry(key);
             Arc::clone(&places.or_insert_with(|| Arc::new(Semaphore::new(self.each))))
         });
         let Ok(Ok(place)) = timeout_at(deadline, places.acquire_owned()).await else {
@@ -110,18 +112,25 @@ impl OffloadPool {
         };
         let (plugin, setup) = (Arc::clone(&ready.plugin), Arc::clone(&ready.setup));
         let delivery = Arc::clone(delivery);
-        let call = LogContext::followed(move || {
+        blocking(move || {
             let handled = plugin.handle(&delivery, &setup);
             drop(place);
             handled
-        });
-        let called = tokio::task::spawn_blocking(call).await;
-        called.map_err(|error| match error.try_into_panic() {
-            Ok(panic) => resume_unwind(panic),
-            // The runtime is shutting down.
-            Err(_) => Outcome::Unavailable,
         })
+        .await
     }
+}
+
+/// Runs a computation on a blocking thread, with the current log context.
+pub(super) async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, Outcome> {
+    let called = tokio::task::spawn_blocking(LogContext::followed(work)).await;
+    called.map_err(|error| match error.try_into_panic() {
+        Ok(panic) => resume_unwind(panic),
+        // The runtime is shutting down.
+        Err(_) => Outcome::Unavailable,
+    })
 }
 
 #[cfg(test)]

@@ -15,6 +15,7 @@ use crate::telemetry::target;
 pub(super) struct BackendOutages {
     store: OutageLog,
     queue: OutageLog,
+    spill: OutageLog,
 }
 
 impl BackendOutages {
@@ -22,6 +23,7 @@ impl BackendOutages {
         Self {
             store: OutageLog::new(Arc::clone(clock)),
             queue: OutageLog::new(Arc::clone(clock)),
+            spill: OutageLog::new(Arc::clone(clock)),
         }
     }
 
@@ -49,6 +51,12 @@ impl BackendOutages {
     pub(super) fn store_succeeded(&self) {
         if let Some(failures) = self.store.succeeded() {
             tracing::info!(target: target::PIPELINE, failures, "the claim store works again");
+        }
+    }
+
+    pub(super) fn spill_is_newer(&self, key: &str) {
+        if let Some(line) = self.spill.failed("newer") {
+            tracing::error!(target: target::PIPELINE, key, left_out = line.left_out, "only a later release can drain this spilled event");
         }
     }
 

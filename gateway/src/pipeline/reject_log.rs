@@ -45,7 +45,29 @@ impl<B: Backend> Gateway<B> {
         id: String,
         outcome: Outcome,
     ) -> Outcome {
-        match cause(source, &outcome) {
+        match unless_spilled(source, &outcome) {
+            Some(cause) => self.refuse(source, delivery, cause.of_event(id), outcome),
+            None => outcome,
+        }
+    }
+
+    /// Like [`Self::told`], for an event that could not be spilled.
+    pub(super) fn not_spilled(
+        &self,
+        source: &Source,
+        delivery: &Delivery,
+        id: String,
+        outcome: Outcome,
+    ) -> Outcome {
+        let cause = match outcome {
+            Outcome::Unavailable => Some(logged(
+                source,
+                "unavailable",
+                "the event could not be spilled: the payload store is full or failing",
+            )),
+            _ => cause(source, &outcome),
+        };
+        match cause {
             Some(cause) => self.refuse(source, delivery, cause.of_event(id), outcome),
             None => outcome,
         }
@@ -60,7 +82,7 @@ impl<B: Backend> Gateway<B> {
         id: String,
         outcome: Outcome,
     ) -> Outcome {
-        if let Some(cause) = cause(source, &outcome) {
+        if let Some(cause) = unless_spilled(source, &outcome) {
             let reject =
                 RejectedDelivery::new(arrival, Some(source), &outcome, cause.of_event(id), None);
             self.rejects.keep(reject);
@@ -69,6 +91,11 @@ impl<B: Backend> Gateway<B> {
         }
         outcome
     }
+}
+
+/// Like [`cause`], but returns nothing for an event that will be spilled next.
+fn unless_spilled(source: &Source, outcome: &Outcome) -> Option<RejectCause> {
+    (!source.policy.spills || !outcome.can_spill()).then(|| cause(source, outcome))?
 }
 
 /// Logs and returns the reason why an authenticated event was not accepted. Errors from the claim store or the queue
@@ -80,6 +107,7 @@ fn cause(source: &Source, outcome: &Outcome) -> Option<RejectCause> {
         Outcome::Overloaded { limit, .. } => match limit {
             OverloadLimit::Pressure => "too many events are queued or in flight (`queue.pressure`)",
             OverloadLimit::Rate => "the tenant has exceeded its rate of new events (`limits.rate`)",
+            OverloadLimit::Spill => "the tenant's spill is full (`limits.max_spill`)",
             OverloadLimit::Backlog => {
                 "too many of the tenant's events are in the backlog (`limits.max_backlog`)"
             }

@@ -85,7 +85,11 @@ impl<B: Backend> TestGateway<B> {
 
     async fn deliver(&self, body: &'static str) -> Outcome {
         let delivery = Arc::new(Delivery {
-            id: uuid::Uuid::new_v4(),
+            id: uuid::Builder::from_unix_timestamp_millis(
+                self.clock.wall_ms(),
+                &std::array::from_fn(|_| fastrand::u8(..)),
+            )
+            .into_uuid(),
             received_at: self.clock.wall_ms(),
             method: Method::POST,
             target: "/in/t/s".into(),
@@ -94,7 +98,7 @@ impl<B: Backend> TestGateway<B> {
             body: Bytes::from_static(body.as_bytes()),
         });
         self.gateway
-            .deliver(&self.source(), delivery, Instant::now(), Box::new(()))
+            .deliver(&self.source(), delivery, Instant::now(), Arc::new(()))
             .await
     }
 

@@ -111,6 +111,7 @@ impl<B: Backend> Gateway<B> {
             let error = StoreError::Refused(
                 "the call was skipped because the store failed less than a second ago".into(),
             );
+            self.upload(work).await.map_err(StepResult::Ended)?;
             return Ok(self.forward(
                 queue.name_for(work.source.tenant.as_str()),
                 work,
@@ -123,6 +124,7 @@ impl<B: Backend> Gateway<B> {
             StepResult::Goes => {}
             ended => return Err(ended),
         }
+        self.upload(work).await.map_err(StepResult::Ended)?;
         failpoint::here(failpoint::BEFORE_CLAIM);
         match self
             .claim(
@@ -190,6 +192,9 @@ impl<B: Backend> Gateway<B> {
     pub(super) async fn send_single(&self, work: &PendingEvent, place: &LeaderGuard) {
         if let Some(rejection) = self.admit_new(&work.source) {
             return place.publish(rejection);
+        }
+        if let Err(outcome) = self.upload(work).await {
+            return place.publish(outcome);
         }
         let queue = self.backend.queue();
         let lease = self.unclaimed(queue.name_for(work.source.tenant.as_str()), work);

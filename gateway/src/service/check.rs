@@ -15,11 +15,12 @@ use tokio::time::timeout;
 
 use super::backends::Backends;
 use super::start::{self, ProblemPolicy, StartInputs, StartStage};
-use super::{api, monitor};
+use super::{api, monitor, payloads};
 use crate::config::aws_environment::{AwsEnvironment, OFFLINE};
 use crate::config::problem::KeyPath;
 use crate::config::{self, LoadedConfig, Problem, Problems, Role, Severity, WorkerParts};
 use crate::http::client;
+use crate::inspect::Retention;
 use crate::providers::registry::Registry;
 use crate::telemetry::{self, SharedTelemetry, Telemetry};
 use crate::tenants::Tenants;
@@ -137,9 +138,14 @@ pub fn check_role(file: &Path, reach: CheckScope, role: Role) -> Problems {
     };
     let (loaded, mut problems) = (&parts.loaded, collect.problems);
     problems.extend(loaded.located(rules(loaded, &parts.tenants)));
-    let mut ignored = problems.none();
-    ignored.add_all(loaded.settings.ignored_proxies());
-    problems.extend(loaded.located(ignored));
+    let mut found = problems.none();
+    found.add_all(loaded.settings.ignored_proxies());
+    found.add_all(payloads::unprotected_sources(
+        &loaded.settings,
+        &parts.tenants,
+    ));
+
+    problems.extend(loaded.located(found));
     if !problems.has_errors_in(&["store", "queue"]) {
         problems.extend(loaded.embedded_limits());
     }
@@ -167,9 +173,15 @@ pub fn check_role(file: &Path, reach: CheckScope, role: Role) -> Problems {
         problems.extend(loaded.located(found));
         problems.extend(loaded.databases());
         let knows_backends = !problems.has_errors_in(&["store", "queue", "aws"]);
-        if knows_backends && loaded.settings.backend.is_remote() {
-            problems.extend(backends(loaded, &fetched));
-        }
+        let (mut found, retention) = match knows_backends && loaded.settings.backend.is_remote() {
+            true => backends(loaded, &fetched),
+            false => (problems.none(), None),
+        };
+        found.add_all(Vec::from_iter(payloads::temporary_directory(
+            &loaded.settings,
+        )));
+        found.add_all(payloads::inspect(&loaded.settings, retention));
+        problems.extend(loaded.located(found));
         if let Some(worker) = parts.worker.as_ref().filter(|_| knows_backends) {
             problems.extend_new(worker_backends(loaded, worker));
         }
@@ -251,8 +263,8 @@ fn worker_backends(loaded: &LoadedConfig, WorkerParts { plan, queues }: &WorkerP
     loaded.located(problems)
 }
 
-/// Inspects the remote backends and returns the problems found.
-fn backends(loaded: &LoadedConfig, fetched: &AwsEnvironment) -> Problems {
+/// Inspects the remote backends and returns the problems found, and the queue's retention.
+fn backends(loaded: &LoadedConfig, fetched: &AwsEnvironment) -> (Problems, Option<Retention>) {
     let settings = &loaded.settings;
     let mut problems = loaded.problems.none();
     let runtime = tokio::runtime::Builder::new_current_thread()
@@ -262,7 +274,7 @@ fn backends(loaded: &LoadedConfig, fetched: &AwsEnvironment) -> Problems {
         Ok(runtime) => runtime,
         Err(error) => {
             problems.add(Problem::error(KeyPath::new(&["store"]), error.to_string()));
-            return problems;
+            return (problems, None);
         }
     };
     let look = runtime.block_on(async {
@@ -272,10 +284,13 @@ fn backends(loaded: &LoadedConfig, fetched: &AwsEnvironment) -> Problems {
         look.map_err(|_| "the backends did not respond in time".to_owned())
     });
     match look {
-        Ok(look) => monitor::problems(loaded, &look, |_| true),
+        Ok(look) => (
+            monitor::problems(loaded, &look, |_| true),
+            look.queue.map(|facts| facts.retention),
+        ),
         Err(error) => {
             problems.add(Problem::error(KeyPath::new(&["store"]), error));
-            problems
+            (problems, None)
         }
     }
 }

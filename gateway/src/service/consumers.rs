@@ -7,6 +7,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
+use hookgate_payloads::PayloadStore;
 use hookgate_process::clock::SharedClock;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
@@ -65,6 +66,7 @@ impl ConsumerListenerConfig {
     pub(super) async fn open(
         self,
         queues: Option<Arc<Embedded>>,
+        payloads: Option<Arc<PayloadStore>>,
         clock: &SharedClock,
         telemetry: &SharedTelemetry,
     ) -> Result<Option<BoundListener>, ListenError> {
@@ -73,7 +75,14 @@ impl ConsumerListenerConfig {
         };
         let listener = http::listen(address, "queue.listen.address").await?;
         let (clock, telemetry) = (Arc::clone(clock), Arc::clone(telemetry));
-        let handler = SqsHandler::new(queues, self.keys, clock, telemetry, self.tls.is_some());
+        let handler = SqsHandler::new(
+            queues,
+            payloads,
+            self.keys,
+            clock,
+            telemetry,
+            self.tls.is_some(),
+        );
         Ok(Some(BoundListener {
             listener,
             handler: Arc::new(handler),

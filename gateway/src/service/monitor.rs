@@ -138,13 +138,21 @@ impl Monitor {
     /// Updates readiness. The gateway is not ready if its clock is wrong or its backends have never been usable.
     ///
     /// A later backend failure does not affect readiness. It affects every gateway equally, and a source may be
-    /// configured to forward events without a claim.
+    /// configured to forward events without a claim. If a source spills, the gateway is also ready when it starts during
+    /// an outage, because that source's provider may not retry.
     fn tell_readiness(&self) {
         let skewed = self.skewed();
         self.gateway
             .clock_is_wrong
             .store(!skewed.is_empty(), Ordering::Relaxed);
-        let is_grave = !skewed.is_empty() || !self.was_usable.load(Ordering::SeqCst);
+        let spills = || {
+            self.gateway
+                .tenants
+                .load()
+                .sources()
+                .any(|source| source.policy.spills)
+        };
+        let is_grave = !skewed.is_empty() || !(self.was_usable.load(Ordering::SeqCst) || spills());
         let out_of_reach = self.out_of_reach.lock();
         let mut all = out_of_reach.unwrap_or_else(PoisonError::into_inner).clone();
         all.extend(skewed);

@@ -17,7 +17,7 @@ use tokio::task::JoinHandle;
 
 use super::consumers::{self, ConsumerListenerConfig};
 use super::monitor::Monitor;
-use super::{Addresses, Service, ServiceError, backlog_limit, process_limits};
+use super::{Addresses, Service, ServiceError, backlog_limit, payloads, process_limits};
 use crate::config::{Role, Settings};
 use crate::http::admin::AdminHandler;
 use crate::http::admin::backup::BackupEndpoint;
@@ -53,11 +53,16 @@ impl Service {
         let admin = admin.map_err(|error| ServiceError::because(&error))?;
         let (clock, telemetry) = (&self.gateway.clock, &self.gateway.telemetry);
         let consumed = self.gateway.backend.consumed();
-        let consumers = consumers.open(consumed, clock, telemetry).await;
+        let consumers = consumers
+            .open(consumed, self.gateway.payloads.clone(), clock, telemetry)
+            .await;
         let consumers = consumers.map_err(|error| ServiceError::because(&error))?;
         let api = self.listen_for_api(&settings, ingress.as_ref()).await?;
         let hangup = signal(SignalKind::hangup()).map_err(|error| ServiceError::because(&error))?;
         let signals = StopSignals::new().map_err(|error| ServiceError::because(&error))?;
+        if let Some(store) = self.gateway.payloads.clone() {
+            tokio::spawn(self.gateway.history.clone().copy_large_bodies(store));
+        }
         self.worker.start(
             admin
                 .local_addr()
@@ -161,6 +166,7 @@ impl Service {
             Arc::clone(&readiness),
         );
         monitor.take(&self.look);
+        let payload_tasks = payloads::start(&self.gateway).await;
         let telemetry = || Arc::clone(&self.gateway.telemetry);
         let (stop_ingress, ingress_stopped) = watch::channel(());
         let (stop_admin, admin_stopped) = watch::channel(());
@@ -207,6 +213,7 @@ impl Service {
             for listener in deliveries.into_iter().chain(api) {
                 let _ = listener.await;
             }
+            drop(payload_tasks);
             let is_settled = self.gateway.drain(DRAIN).await;
             self.worker.stop().await;
             self.gateway.history.close().await;

@@ -26,6 +26,8 @@ pub struct TenantLimits {
     pub max_body: Option<usize>,
     /// The number of events in the backlog from which new events are rejected.
     pub max_backlog: Option<u64>,
+    /// The maximum total size of the spilled events in bytes.
+    pub max_spill: Option<u64>,
 }
 
 /// A tenant's limits and their state, which all of its sources share.

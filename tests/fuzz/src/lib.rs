@@ -65,6 +65,8 @@ pub fn policy(ordering: Ordering, same_id: SameIdPolicy) -> SourcePolicy {
         claim_ttl_follows_queue: false,
         claim_outage: ClaimOutage::Reject,
         redelivery_after: None,
+        max_body: None,
+        spills: false,
         history: hookgate::tenants::SourceHistory::default(),
     }
 }

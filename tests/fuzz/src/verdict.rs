@@ -339,7 +339,7 @@ pub fn run(input: &[u8]) {
         runtime.block_on(async {
             let now = tokio::time::Instant::now();
             let delivery = of(headers, input.body.to_vec());
-            gateway.deliver(&source, delivery, now, Box::new(())).await
+            gateway.deliver(&source, delivery, now, Arc::new(())).await
         })
     });
     check(&gateway, outcome, ACCEPTS.swap(false, Relaxed));

@@ -4,12 +4,13 @@
 use std::io::{self, BufWriter, IsTerminal as _, Write};
 use std::time::{Duration, UNIX_EPOCH};
 
+use hookgate_message::Received;
 use hookgate_message::escape::{line, lines};
+use hookgate_payloads::{KEPT, KEPT_ATTRIBUTE};
 use serde::Serialize;
 
 use super::payload;
 use crate::cli::{CommandError, failed};
-use crate::event::Event;
 use crate::parking::ParkedEvent;
 use crate::parking::command::{Audit, Command, CommandKind, Report, Row};
 
@@ -191,7 +192,7 @@ fn event(parked: &ParkedEvent, out: &mut dyn Write) -> io::Result<()> {
     let (whole, pair) = (event.whole(), |name: &str, value: &str| {
         format!("{name}: {value}")
     });
-    let body = if let Ok(received) = Event::read(&whole) {
+    let body = if let Ok(received) = Received::read_unresolved(&whole) {
         field(out, "flags", &received.context.flags)?;
         field(out, "content type", received.content_type)?;
         field(
@@ -215,6 +216,22 @@ fn event(parked: &ParkedEvent, out: &mut dyn Write) -> io::Result<()> {
         )?;
         event.body.as_bytes().into()
     };
+    if let Some(object) = whole.object() {
+        let kept = whole
+            .attribute(KEPT_ATTRIBUTE)
+            .map(|name| format!("{KEPT}{name}"));
+        let key = kept
+            .or(whole.object_location().map(|location| location.key))
+            .unwrap_or_default();
+        return field(
+            out,
+            "payload",
+            [format!(
+                "{}, in the payload store at {key}",
+                count(object.body_size as u64, "byte")
+            )],
+        );
+    }
     let (form, text) = payload::readable(&body);
     field(
         out,

@@ -17,7 +17,7 @@ use crate::clock::wall_ms;
 use crate::config::admin::AdminEndpoint;
 use crate::history::WorkerHistory;
 use crate::parking::any::AnyParking;
-use crate::parking::command::{Audit, Command, Report};
+use crate::parking::command::{Audit, Command, RelatedStores, Report};
 use crate::parking::file::FileParking;
 use crate::parking::{Parking as _, ParkingError};
 use crate::worker::ParkingSettings;
@@ -63,7 +63,11 @@ impl ParkingAccess {
     ) -> Result<Report, CommandError> {
         match (self, destination) {
             (Self::Store(parking), _) => {
-                Box::pin(command.page_at(parking, destination, history, wall_ms()))
+                let related = RelatedStores {
+                    history: history.clone(),
+                    kept: None,
+                };
+                Box::pin(command.page_at(parking, destination, &related, wall_ms()))
                     .await
                     .map_err(failed)
             }

@@ -1,4 +1,6 @@
-//! Records in the history that an operator has removed parked events.
+//! Records in the history that an operator has removed parked events, and deletes the bodies of large ones.
+
+use std::sync::Arc;
 
 use hookgate_history::StepKind;
 
@@ -6,19 +8,28 @@ use super::Command;
 use crate::event::Event;
 use crate::history::WorkerHistory;
 use crate::parking::ParkedEvent;
+use crate::parking::kept::KeptBodies;
+
+/// The stores other than the parking store that a removal changes.
+#[derive(Default)]
+pub(crate) struct RelatedStores {
+    pub history: WorkerHistory,
+    /// Only a worker has them. Other processes leave the bodies to a worker's search for orphans.
+    pub kept: Option<Arc<KeptBodies>>,
+}
 
 /// The events of a change that has yet to be applied, each with its destination.
 pub(super) struct Removals<'a> {
-    history: &'a WorkerHistory,
+    related: &'a RelatedStores,
     reason: String,
     events: Vec<(String, Event)>,
 }
 
 impl<'a> Removals<'a> {
-    pub fn new(command: &Command, history: &'a WorkerHistory) -> Self {
+    pub fn new(command: &Command, related: &'a RelatedStores) -> Self {
         let separator = if command.reason.is_empty() { "" } else { ": " };
         Self {
-            history,
+            related,
             reason: format!("removed by {}{separator}{}", command.who, command.reason),
             events: Vec::new(),
         }
@@ -40,9 +51,14 @@ impl<'a> Removals<'a> {
     /// Records the events, after their change has been applied.
     pub async fn record(&mut self) {
         for (destination, event) in self.events.drain(..) {
-            self.history
+            self.related
+                .history
                 .step(&event, StepKind::Dropped, &destination, &self.reason);
+            if let Some(kept) = &self.related.kept {
+                let place = (!destination.is_empty()).then_some((&*destination, &*event.sequence));
+                kept.delete(&event, place).await;
+            }
         }
-        self.history.flush().await;
+        self.related.history.flush().await;
     }
 }

@@ -303,7 +303,7 @@ async fn a_parked_key_is_one_entry_for_all_of_its_destinations(parking: &impl Pa
         .page_at(
             parking,
             Some("two"),
-            &crate::history::WorkerHistory::default(),
+            &command::RelatedStores::default(),
             NOON,
         )
         .await

@@ -140,7 +140,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         hold: &Arc<H>,
     ) -> Result<Result<DispatchProgress, FailureRecord>, WorkError> {
         let (message, routing) = (Arc::new(event.whole()), self.work.routing.load_full());
-        let received = match Event::read(&message) {
+        let received = match Received::read_unresolved(&message) {
             Ok(received) => received,
             Err(error) => return Ok(Err(unattempted(error.to_string()))),
         };
@@ -333,11 +333,12 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
         let (work, message) = (Arc::clone(&self.worker.work), Arc::clone(self.message));
         let (name, version) = (name.to_owned(), self.routing.version);
         Box::pin(async move {
-            let received = Event::read(&message);
+            let received = Received::read_unresolved(&message);
             let received =
                 received.map_err(|error| Undelivered::Failed(unattempted(error.to_string())))?;
             let selection = Selection {
                 name: &name,
+                message: &message,
                 version,
                 history: None,
             };
@@ -405,12 +406,10 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
                 && predecessor(self.routing, self.selected, self.records, name).is_none()
         });
         let others = others.map(|name| (*name).to_owned()).collect();
-        let mut new = self.worker.new_entry(
-            (self.event, self.received),
-            target.destination,
-            others,
-            reason,
-        );
+        let event = work.keep_held(self.event, &**self.hold).await?;
+        let mut new =
+            self.worker
+                .new_entry((&event, self.received), target.destination, others, reason);
         let id = BacklogId::new(self.event.group(), target.destination);
         let mut key = runtime.backlog.key(id, target.record.cloned());
         self.check_enabled(&key)?;

@@ -3,6 +3,7 @@
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use hookgate_message::Received;
 use tokio::time::{Instant, sleep};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -12,7 +13,6 @@ use super::scheduler::DrainReason;
 use crate::broker::REST;
 use crate::clock::wall_ms;
 use crate::destination::Deliver;
-use crate::event::Event;
 use crate::failpoint;
 use crate::parking::backlog::key::{KeyBacklog, Release};
 use crate::parking::backlog::record::{BacklogId, BacklogState, KeyRecord, PlacedEntry};
@@ -179,7 +179,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                 Release::Unchanged
             }))
         };
-        let received = match (Event::read(&message), &entry.entry.failed) {
+        let received = match (Received::read_unresolved(&message), &entry.entry.failed) {
             (Err(error), _) => return park(unattempted(error.to_string())).await,
             (_, Some(failed)) if record.is_waiting() => return park(failed.clone()).await,
             (Ok(received), _) => received,
@@ -216,6 +216,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             && record.lease.is_none();
         let selection = Selection {
             name,
+            message: &message,
             version: routing.version,
             history,
         };
@@ -289,7 +290,11 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             EntryResult::Delivered | EntryResult::Rerouted | EntryResult::Dropped => None,
         };
         if release.is_none() {
-            self.work.telemetry.history.flush().await;
+            self.work
+                .telemetry
+                .history
+                .flush_event(&entry.entry.event)
+                .await;
         }
         match &release {
             None => failpoint::here(by_state(failpoint::AFTER_DRAIN, failpoint::AFTER_RETRY)),
@@ -319,6 +324,11 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         };
         self.work.parking_succeeded();
         let event = &entry.entry.event;
+        if release.is_none() {
+            self.work
+                .delete_kept(event, Some((&key.id().destination, &entry.position)))
+                .await;
+        }
         match (result, &release) {
             (EntryResult::Delivered, _) => {
                 failpoint::here(by_state(failpoint::AFTER_REMOVE, failpoint::AFTER_FINISH));

@@ -121,7 +121,10 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                 true => AddReason::Waiting(Duration::ZERO, None),
                 false => AddReason::Retry(record.rate, None),
             };
-            let mut new = self.new_entry((&stored.event, received), name, others, reason);
+            let Ok(event) = self.work.keep(&stored.event).await else {
+                return Ok(later(LONG_WAIT));
+            };
+            let mut new = self.new_entry((&event, received), name, others, reason);
             new.entry.moved_from = Some(record.id.destination.clone());
             let mut key = backlog.key(BacklogId::new(&record.id.key, name), None);
             key.refresh().await?;

@@ -204,6 +204,11 @@ fn queue_card(queue: &Queue) -> Markup {
             }
             (queue_gauge(queue))
             p { (badge(state)) " " (meaning) }
+            @match queue.spilled_events.zip(queue.spilled_seconds) {
+                Some((0, _)) => p { "The spill is empty." },
+                Some((events, seconds)) => p { (badge("waiting")) " " (count(events, "event")) " in the spill, the oldest for " (duration(seconds * 1000)) "." },
+                None => {},
+            }
             p.muted { "Fair shares apply from the low water mark, and 429 from the high one. Backlogs do not count." }
         }
     }

@@ -69,16 +69,30 @@ pub(crate) fn ago(time: Option<Timestamp>, now: u64) -> Markup {
     }
 }
 
-/// Turns a message of the API, which starts in lower case, into a sentence.
+/// Turns a message of the API, which starts in lower case, into a sentence. A value such as `hmac-sha1` keeps its case.
 pub(crate) fn sentence(message: &str) -> String {
-    let mut letters = message.trim_end_matches('.').chars();
-    let first = letters.next().into_iter().flat_map(char::to_uppercase);
-    first.chain(letters).chain(['.']).collect()
+    let mut text = format!("{}.", message.trim_end_matches('.'));
+    let is_value = message
+        .bytes()
+        .take_while(|byte| *byte != b' ')
+        .any(|byte| byte.is_ascii_digit());
+    if let Some(first) = text.get_mut(..1).filter(|_| !is_value) {
+        first.make_ascii_uppercase();
+    }
+    text
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_sentence_does_not_change_the_value_with_which_it_starts() {
+        assert_eq!(
+            ["wait 1 s", "hmac-sha1 or hmac-md5."].map(sentence),
+            ["Wait 1 s.", "hmac-sha1 or hmac-md5."]
+        );
+    }
 
     #[test]
     fn numbers_and_durations_are_readable() {

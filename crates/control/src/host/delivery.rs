@@ -55,6 +55,10 @@ pub struct QueueStatus {
     pub high_water: u64,
     /// `open`, `shared` or `full`. This also reflects the gateway's own load.
     pub pressure: &'static str,
+    /// The number of events that wait in the spill. Missing without a payload store.
+    pub spilled_events: Option<u64>,
+    /// How long the oldest of them has waited.
+    pub spilled_seconds: Option<u64>,
 }
 
 /// The state of a destination, which all workers share.
@@ -177,4 +181,6 @@ pub struct ParkedEvent {
     pub body: Option<String>,
     /// Any other body.
     pub body_base64: Option<String>,
+    /// The size in bytes of a body that is in the payload store, and therefore not included.
+    pub large_body_bytes: Option<usize>,
 }

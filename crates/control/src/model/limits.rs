@@ -17,4 +17,6 @@ pub(crate) struct Limits {
     pub max_body: Option<String>,
     /// The number of events in the backlog from which new events get 429.
     pub max_backlog: Option<u32>,
+    /// The maximum total size of the spilled events, such as `1GiB`.
+    pub max_spill: Option<String>,
 }

@@ -54,6 +54,10 @@ pub(crate) struct SourceSettings {
     pub in_flight: Option<String>,
     /// Admin only. How events are handled while the claim store is unreachable: `reject` or `forward`.
     pub claim_outage: Option<String>,
+    /// Admin only. The maximum size of a request body, up to `32MiB`.
+    pub max_body: Option<String>,
+    /// Admin only. How an event that cannot be queued now is handled: `reject` or `spill`.
+    pub overload: Option<String>,
     /// Admin only. How long an event is remembered.
     pub claim_ttl: Option<String>,
     /// Admin only. How long an event that is identified by its content is remembered.

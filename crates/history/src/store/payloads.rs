@@ -1,14 +1,16 @@
-//! Reads the payloads of several events at once.
+//! Reads the payloads of several events at once, and adds those of large events.
 
 use std::collections::{BTreeMap, HashMap};
 
-use hookgate_message::Message;
+use hookgate_message::{Message, Received};
 use uuid::Uuid;
 
 use super::HistoryStore;
-use crate::database::{Access, Row, Scope, Value, parameter_list};
-use crate::error::Result;
-use crate::payload::{self, Payload};
+use super::erase::Erasures;
+use crate::database::{Access, Row, Scope, Value, parameter_list, row};
+use crate::error::{HistoryError, Result};
+use crate::key;
+use crate::payload::{self, Encoder, Payload};
 
 impl HistoryStore {
     /// Returns `columns` of the payloads of these events. There may be up to [`MAX_PAGE`](crate::MAX_PAGE) of them.
@@ -33,6 +35,42 @@ impl HistoryStore {
                 rows.extend(database.query(Scope::Partition(id), &sql, &keys)?);
             }
             Ok(rows)
+        })
+    }
+
+    /// Adds the payload of an event that was recorded as a pointer. Does nothing if the event is not in the store.
+    pub(crate) fn add_payload(&mut self, message: &Message) -> Result<()> {
+        let event = Received::read(message).map_err(|_| HistoryError::Damaged)?;
+        let key = key::of(&event.context);
+        // Compressing takes long, and must not hold up other writers.
+        let rows = vec![row![
+            key,
+            Encoder::new(self.version)?.encode(message, &event.body)?
+        ]];
+        let insert = [(
+            "INSERT INTO {payloads} {values} ON CONFLICT DO NOTHING",
+            rows,
+        )];
+        self.database.check_space()?;
+        self.transact(Access::Write, |database, partitions| {
+            let Some(scope) = partitions
+                .of(key)
+                .map(|partition| Scope::Partition(partition.id))
+            else {
+                return Ok(());
+            };
+            if Erasures::read(database, key, key)?.covers(event.tenant, key)
+                || database
+                    .query(
+                        scope,
+                        "SELECT event FROM {events} WHERE event = $1",
+                        &[key.into()],
+                    )?
+                    .is_empty()
+            {
+                return Ok(());
+            }
+            database.write(scope, &insert)
         })
     }
 

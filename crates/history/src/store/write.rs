@@ -56,7 +56,10 @@ fn event_row(key: Uuid, record: &EventRecord, event: &Received<'_>) -> Row {
         key,
         key::id_term(event.id),
         record.queued_at,
-        event.body.len() as u64,
+        record
+            .message
+            .object()
+            .map_or(event.body.len(), |object| object.body_size) as u64,
         event.tenant,
         &*format!("{}/{}", event.tenant, event.source),
         event.kind,
@@ -158,7 +161,8 @@ impl<'a> Batch<'a> {
             ),
         )? {
             let (record, event) = self.events.remove(&key).ok_or(HistoryError::Damaged)?;
-            if !event.context.has_flag(METADATA_ONLY) {
+            // The body of a pointer message is added later.
+            if !event.context.has_flag(METADATA_ONLY) && record.message.object().is_none() {
                 payloads.push(row![key, encoder.encode(&record.message, &event.body)?]);
             }
             if !self.routed.contains(&key) {
@@ -225,7 +229,7 @@ impl<'a> KeyedRecord<'a> {
     fn of(record: &'a Record) -> Option<Self> {
         let (key, tenant, event) = match record {
             Record::Event(event) => {
-                let event = Received::read(&event.message).ok()?;
+                let event = Received::read_unresolved(&event.message).ok()?;
                 (key::of(&event.context), event.tenant, Some(event))
             }
             Record::Delivery(delivery) => (delivery.delivery, tenant_of(delivery), None),

@@ -32,6 +32,9 @@ const PAUSES: [u64; 3] = [100, 400, 1600];
 /// Credentials are renewed when they expire within this time.
 const RENEWAL: Duration = Duration::from_mins(5);
 
+/// The delay after a failed renewal of credentials that are still valid.
+const RENEWAL_RETRY: Duration = Duration::from_secs(30);
+
 /// The maximum number of characters that are quoted from an AWS error message.
 const MAX_MESSAGE: usize = 500;
 
@@ -65,11 +68,11 @@ impl ReadError {
         Self::Failed(CallFailure::answered(status.as_u16(), code, text))
     }
 
-    fn refused(text: String) -> Self {
+    pub(super) fn refused(text: String) -> Self {
         Self::Failed(CallFailure::Refused(text))
     }
 
-    fn away(text: String) -> Self {
+    pub(super) fn away(text: String) -> Self {
         Self::Failed(CallFailure::Ambiguous(text))
     }
 }
@@ -85,8 +88,9 @@ pub(super) struct AwsService {
 /// Keeps connections and credentials from one [`ReadSession`] to the next.
 pub struct AwsReader {
     config: SdkConfig,
-    http: HyperClient,
+    pub(super) http: HyperClient,
     credentials: Option<Credentials>,
+    retry_at: Option<SystemTime>,
     patience: Duration,
 }
 
@@ -99,17 +103,29 @@ impl AwsReader {
             config: configuration(settings, patience).await,
             http: connector.client,
             credentials: None,
+            retry_at: None,
             patience,
         }
     }
 
-    /// Starts a session. Renews the credentials first if they are about to expire.
+    /// Starts a session. Renews the credentials first if they are about to expire. If that fails, they are used
+    /// for as long as they are valid.
     pub async fn round(&mut self) -> Result<ReadSession<'_>, ReadError> {
-        let soon = self.now() + RENEWAL;
-        let lasting = |known: &Credentials| known.expiry().is_none_or(|end| end > soon);
-        let credentials = match self.credentials.take().filter(lasting) {
-            Some(known) => known,
-            None => self.new_credentials().await?,
+        let now = self.now();
+        let lasts = |known: &Credentials, time| known.expiry().is_none_or(|end| end > now + time);
+        let valid = self
+            .credentials
+            .clone()
+            .filter(|known| lasts(known, self.patience));
+        let credentials = match valid {
+            Some(known) if lasts(&known, RENEWAL) || Some(now) < self.retry_at => known,
+            valid => {
+                // This is set first, because the caller's timeout may cancel the renewal.
+                self.retry_at = Some(now + RENEWAL_RETRY);
+                let renewed = self.new_credentials().await;
+                self.retry_at.take_if(|_| renewed.is_ok());
+                renewed.or_else(|error| valid.ok_or(error))?
+            }
         };
         self.credentials = Some(credentials.clone());
         Ok(ReadSession {
@@ -120,7 +136,7 @@ impl AwsReader {
     }
 
     /// Returns the current time from the time source that the SDK uses for signing.
-    fn now(&self) -> SystemTime {
+    pub(super) fn now(&self) -> SystemTime {
         self.config.time_source().unwrap_or_default().now()
     }
 
@@ -138,7 +154,7 @@ impl AwsReader {
 /// an outage costs only one timeout.
 pub struct ReadSession<'a> {
     reader: &'a AwsReader,
-    credentials: Credentials,
+    pub(super) credentials: Credentials,
     silent: RefCell<HashMap<String, ReadError>>,
 }
 
@@ -248,6 +264,25 @@ impl ReadSession<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn credentials_that_cannot_be_renewed_are_used_until_they_expire() {
+        let patience = Duration::from_secs(5);
+        let mut reader = AwsReader {
+            config: SdkConfig::builder().build(),
+            http: AwsHttpClient::new(patience, None, None)
+                .connector(None, None)
+                .client,
+            credentials: None,
+            retry_at: None,
+            patience,
+        };
+        for (seconds, is_usable) in [(120, true), (0, false)] {
+            let expiry = reader.now() + Duration::from_secs(seconds);
+            reader.credentials = Some(Credentials::new("id", "secret", None, Some(expiry), "test"));
+            assert_eq!(reader.round().await.is_ok(), is_usable);
+        }
+    }
 
     #[test]
     fn a_refused_signature_is_told_without_the_session_token() {

@@ -7,7 +7,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use super::endpoint::{Service, bucket_url};
 use super::reader::{AwsService, ReadError, ReadSession, SensitiveResponse};
 
-const S3: AwsService = AwsService {
+pub(super) const S3: AwsService = AwsService {
     kind: Service::S3,
     signing: super::sigv4::s3_settings,
 };
@@ -72,10 +72,7 @@ impl S3Object {
 
     async fn get(&self, round: &ReadSession<'_>) -> Result<GetResult, ReadError> {
         let region = round.region(self.region.as_deref())?;
-        let bucket = match round.endpoint(&S3) {
-            Some(endpoint) => format!("{endpoint}/{}", self.bucket),
-            None => bucket_url(&round.host(&S3, region)?, &self.bucket),
-        };
+        let bucket = url_of_bucket(round, &self.bucket, region)?;
         let mut request = Request::get(self.url(&bucket));
         if let Some(etag) = &self.etag {
             request = request.header(IF_NONE_MATCH, etag);
@@ -87,6 +84,17 @@ impl S3Object {
     fn url(&self, bucket: &str) -> String {
         format!("{bucket}/{}", utf8_percent_encode(&self.key, ESCAPED))
     }
+}
+
+pub(super) fn url_of_bucket(
+    round: &ReadSession<'_>,
+    bucket: &str,
+    region: &str,
+) -> Result<String, ReadError> {
+    Ok(match round.endpoint(&S3) {
+        Some(endpoint) => format!("{endpoint}/{bucket}"),
+        None => bucket_url(&round.host(&S3, region)?, bucket),
+    })
 }
 
 fn found(answer: SensitiveResponse, asked_in: &str) -> Result<GetResult, ReadError> {

@@ -33,6 +33,8 @@ fn source() -> SourceSettings {
         claim_outage: ClaimOutage::Reject,
         redelivery: false,
         redelivery_after: None,
+        overload: None,
+        max_body: None,
         claim_ttl: None,
         content_ttl: None,
         key_hosts: Vec::new(),

@@ -165,6 +165,8 @@ fn source_settings(
         repeat: source.repeat,
         in_flight: source.in_flight,
         claim_outage: source.claim_outage,
+        overload: source.overload,
+        max_body: source.max_body.map(|size| size.0),
         redelivery: source.redelivery == Some(Redelivery::Forward),
         redelivery_after: source.redelivery_after.map(|time| time.0),
         claim_ttl: fixed(source.claim_ttl.unwrap_or(default_ttl)),

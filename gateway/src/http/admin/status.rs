@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::AdminHandler;
 use crate::backend::Backend;
 use crate::queue::Browse;
+use crate::spill::SpillStatus;
 use crate::telemetry::OutcomeLabel;
 use crate::tenants::Source;
 
@@ -22,6 +23,8 @@ pub struct StatusReport {
     pub sources: Vec<SourceStatus>,
     /// The queue. `None` in the worker role, and until the depth of a remote queue has been read.
     pub queue: Option<QueueStatus>,
+    /// The spill. `None` in the worker role, and without a payload store.
+    pub spill: Option<SpillStatus>,
     /// The destinations and parked keys. `None` if this process runs no worker.
     pub worker: Option<WorkerStatus>,
 }
@@ -102,6 +105,7 @@ impl<B: Backend> AdminHandler<B> {
             refused_change: self.readiness.refused().as_deref().cloned(),
             sources,
             queue: self.queue_status().filter(|_| self.is_gateway),
+            spill: self.gateway.spill_status(),
             worker: self.worker.get().map(WorkerInstance::status),
         }
     }

@@ -27,7 +27,7 @@ impl<B: Backend> Ingress<B> {
     ) -> Outcome {
         self.tell_unread(unread, source);
         let outcome = unread.outcome();
-        let cause = RejectCause::new(unread.kind(), &unread.reason(&self.limits));
+        let cause = RejectCause::new(unread.kind(), &unread.reason(&self.limits, source));
         let request = RedactedRequest::unread(head, announced, Some(source));
         let reject = RejectedDelivery::new(arrival, Some(source), &outcome, cause, Some(request));
         self.gateway.rejects.keep(reject);
@@ -41,7 +41,12 @@ impl<B: Backend> Ingress<B> {
         };
         let left_out = line.left_out;
         match unread {
-            EarlyReject::TooLarge { size, max_body } if *max_body < self.limits.max_body => {
+            EarlyReject::TooLarge { size, max_body }
+                if Some(*max_body) == source.policy.max_body =>
+            {
+                tracing::warn!(target: INGRESS, size, max_body, left_out, "too large: refused with 413 (the source's `max_body`)");
+            }
+            EarlyReject::TooLarge { size, max_body } if *max_body != self.limits.max_body => {
                 tracing::warn!(
                     target: INGRESS, size, max_body, left_out, "too large: refused with 413 (the tenant's `limits.max_body`)"
                 );
@@ -148,15 +153,20 @@ impl EarlyReject {
         Self::Method(shown_path(method.as_str()).to_owned())
     }
 
-    fn reason(&self, limits: &ConnectionLimits) -> String {
+    fn reason(&self, limits: &ConnectionLimits, source: &Source) -> String {
         match self {
             Self::Method(method) => format!("sources do not accept the method {method}"),
+            Self::TooLarge { size, max_body } if Some(*max_body) == source.policy.max_body => {
+                format!(
+                    "the body has at least {size} bytes, but the source's `max_body` allows {max_body}"
+                )
+            }
             Self::TooLarge { size, max_body } => format!(
                 "the body has at least {size} bytes, but `{}.max_body` allows {max_body}",
-                if *max_body < limits.max_body {
-                    "limits"
-                } else {
+                if *max_body == limits.max_body {
                     "server"
+                } else {
+                    "limits"
                 }
             ),
             Self::TooSlow { read, .. } => format!(

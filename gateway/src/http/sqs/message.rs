@@ -4,6 +4,7 @@
 use std::borrow::Cow;
 
 use data_encoding::HEXLOWER;
+use hookgate_message::attribute::data_type;
 use hookgate_plugin_host::crypto::sha256;
 use md5::{Digest as _, Md5};
 use serde_json::{Map, Value, json};
@@ -55,7 +56,7 @@ pub(super) fn write(
         chosen.sort_by(|(a, _), (b, _)| a.cmp(b));
         json["MD5OfMessageAttributes"] = json!(attributes_digest(&chosen));
         let written = chosen.into_iter().map(|(name, value)| {
-            let value = json!({ "DataType": "String", "StringValue": value });
+            let value = json!({ "DataType": data_type(name), "StringValue": value });
             (name.to_string(), value)
         });
         json["MessageAttributes"] = Value::Object(written.collect());
@@ -122,7 +123,7 @@ fn attributes_digest(sorted: &[&(Cow<'_, str>, String)]) -> String {
     };
     for (name, value) in sorted {
         part(&mut digest, name.as_bytes());
-        part(&mut digest, b"String");
+        part(&mut digest, data_type(name).as_bytes());
         digest.update([STRING_VALUE]);
         part(&mut digest, value.as_bytes());
     }

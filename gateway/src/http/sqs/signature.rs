@@ -99,6 +99,12 @@ pub(super) fn names_key(head: &Parts, keys: &AccessKeys) -> Result<(), SqsError>
         .ok_or_else(SqsError::unknown_key)
 }
 
+/// Returns whether a request is a GET whose signature is scoped to S3. Does not verify the signature.
+pub(super) fn is_for_s3(head: &Parts) -> bool {
+    head.method == http::Method::GET
+        && Authorization::of(head).is_ok_and(|authorization| authorization.service == "s3")
+}
+
 /// Verifies a request's signature.
 pub(super) fn verify(
     head: &Parts,
@@ -106,8 +112,8 @@ pub(super) fn verify(
     keys: &AccessKeys,
     now: u64,
 ) -> Result<Signer, SqsError> {
-    let authorization = Authorization::of(head)?;
-    if !head.headers.contains_key("x-amz-target") {
+    let (authorization, is_sqs) = (Authorization::of(head)?, !is_for_s3(head));
+    if is_sqs && !head.headers.contains_key("x-amz-target") {
         return Err(SqsError::incomplete_signature(
             "The request has no 'x-amz-target'. These queues speak AWS JSON 1.0, not the older query protocol: upgrade the SDK \
              or the AWS CLI.",
@@ -115,12 +121,12 @@ pub(super) fn verify(
     }
     let signed: BTreeSet<&str> = authorization.signed.split(';').collect();
     for name in ALWAYS_SIGNED {
-        if !signed.contains(&name) {
+        if !signed.contains(&name) && (is_sqs || name != "x-amz-target") {
             let message = format!("'{name}' must be a 'SignedHeader' in the AWS Authorization.");
             return Err(SqsError::incomplete_signature(message));
         }
     }
-    if authorization.service != "sqs" {
+    if is_sqs && authorization.service != "sqs" {
         let message = "Credential should be scoped to correct service: 'sqs'.";
         return Err(SqsError::incomplete_signature(message));
     }
@@ -183,7 +189,11 @@ fn signable<'a>(
     if !target.starts_with('/') || target.len() > MAX_TARGET {
         return None;
     }
-    let body = SignableBody::Bytes(body);
+    let body =
+        match is_for_s3(head) && text(head, "x-amz-content-sha256") == Some("UNSIGNED-PAYLOAD") {
+            true => SignableBody::UnsignedPayload,
+            false => SignableBody::Bytes(body),
+        };
     SignableRequest::new(head.method.as_str(), target, headers.into_iter(), body).ok()
 }
 

@@ -185,7 +185,7 @@ async fn contents_at_once<B: Backend>(rig: TestGateway<B>) {
             });
             let source = rig.source();
             rig.gateway
-                .deliver(&source, delivery, Instant::now(), Box::new(()))
+                .deliver(&source, delivery, Instant::now(), Arc::new(()))
                 .await
         });
     }

@@ -1,5 +1,7 @@
 //! Tests the behavior that a source's policy controls: backpressure, claim store outages, throttling and redelivery.
 
+mod spill;
+
 use std::sync::atomic::AtomicBool;
 
 use hookgate_plugin_host::Manifest;
@@ -372,7 +374,7 @@ async fn an_event_that_waits_to_be_settled_holds_no_body() {
         headers: HeaderMap::new(),
         body: Bytes::from_static(b"{}"),
     });
-    let (weak, hold) = (Arc::downgrade(&delivery), Box::new(Arc::clone(&held)));
+    let (weak, hold) = (Arc::downgrade(&delivery), Arc::clone(&held));
     let gateway = &rig.gateway;
     let outcome = gateway
         .deliver(&rig.source(), delivery, Instant::now(), hold)

@@ -87,6 +87,7 @@ pub(super) fn setup(
         ));
     }
     Ok(SourceSetup {
+        max_body: None,
         label: format!("{}/{}", vector.scheme, vector.provider),
         keys,
         options,

@@ -5,12 +5,11 @@ use aws_sdk_sqs::types::{
     MessageAttributeValue, SendMessageBatchRequestEntry, SendMessageBatchResultEntry,
 };
 use data_encoding::HEXLOWER;
+use hookgate_message::attribute::data_type;
 use md5::{Digest, Md5};
 
 use crate::delivery::Message;
 
-/// The only attribute data type that the gateway uses.
-const STRING: &str = "String";
 /// The byte that marks a string value in the digest of the attributes (SQS developer guide, "Calculating the MD5
 /// message digest for message attributes").
 const STRING_TRANSPORT: u8 = 1;
@@ -32,7 +31,7 @@ pub(super) fn of(message: &Message) -> SendEntry {
         .message_group_id(&message.group_id);
     for (name, value) in &message.attributes {
         let value = MessageAttributeValue::builder()
-            .data_type(STRING)
+            .data_type(data_type(name))
             .string_value(value);
         if let Ok(value) = value.build() {
             request = request.message_attributes(name.as_ref(), value);
@@ -65,7 +64,7 @@ fn attributes_md5(message: &Message) -> String {
     sorted.sort();
     let mut framed = Vec::new();
     for (name, value) in sorted {
-        for part in [name.as_ref(), STRING] {
+        for part in [name.as_ref(), data_type(name)] {
             frame(&mut framed, part);
         }
         framed.push(STRING_TRANSPORT);

@@ -122,7 +122,7 @@ impl Alike {
         let answer =
             instance
                 .gateway
-                .deliver(&source, self.delivery(), Instant::now(), Box::new(()));
+                .deliver(&source, self.delivery(), Instant::now(), Arc::new(()));
         tokio::select! {
             biased;
             () = instance.life.over() => None,

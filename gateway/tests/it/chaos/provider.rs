@@ -70,7 +70,7 @@ async fn attempt(world: &World, id: &str, key: &str) -> Option<Outcome> {
         ..
     } = world.any();
     let patience = world.dice.pick(&[20, 150, 1000].map(Duration::from_millis));
-    let answer = gateway.deliver(&source, delivery(id, key), Instant::now(), Box::new(()));
+    let answer = gateway.deliver(&source, delivery(id, key), Instant::now(), Arc::new(()));
     tokio::select! {
         biased;
         () = life.over() => None,

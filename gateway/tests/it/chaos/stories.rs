@@ -26,7 +26,12 @@ async fn of_32_copies_through_two_instances_one_is_accepted_and_the_rest_are_dup
                 let delivery = delivery("e", "k");
                 let gateway = &instance.gateway;
                 gateway
-                    .deliver(&instance.source, delivery, Instant::now(), Box::new(()))
+                    .deliver(
+                        &instance.source,
+                        delivery,
+                        Instant::now(),
+                        std::sync::Arc::new(()),
+                    )
                     .await
             })
         })
@@ -83,10 +88,12 @@ async fn work_behind_the_queue_that_outlasts_the_provider_is_one_attempt_and_one
     let instance = world.any();
     let attempts = provider(|| async {
         let delivery = delivery("order-7", "k");
-        let answer =
-            instance
-                .gateway
-                .deliver(&instance.source, delivery, Instant::now(), Box::new(()));
+        let answer = instance.gateway.deliver(
+            &instance.source,
+            delivery,
+            Instant::now(),
+            std::sync::Arc::new(()),
+        );
         assert!(matches!(answer.await, Outcome::Accepted(_)));
     });
     assert_eq!(attempts.await, 1);

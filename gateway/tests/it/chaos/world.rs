@@ -354,6 +354,8 @@ fn source(telemetry: &Telemetry, name: &str, in_flight: InFlightPolicy) -> Arc<S
             claim_ttl_follows_queue: false,
             claim_outage: ClaimOutage::Reject,
             redelivery_after: None,
+            max_body: None,
+            spills: false,
             history: hookgate::tenants::SourceHistory::default(),
         },
     })

@@ -106,7 +106,9 @@ async fn a_public_url_is_used_as_the_provider_was_told_it() {
         ("#rc=3&rp=all", "", ""),
         ("#rc=3&rp=all", "?step=2", "?step=2"),
     ];
-    let (mut site, mut deliveries) = (site(), Vec::new());
+    // Twilio never retries, so `check` expects a payload store.
+    let mut site = Site::new(&format!("payloads = {{}}\n{}", world::head())).unwrap();
+    let mut deliveries = Vec::new();
     for plugin in ["square", "twilio", "mandrill", "trello"] {
         for (number, (told, called, came)) in ends.iter().enumerate() {
             let name = format!("{plugin}-{number}");

@@ -75,6 +75,7 @@ fn parked_event(parking::ParkedEvent { event, failed, .. }: parking::ParkedEvent
             .iter()
             .find_map(|text| Some(BASE64.encode(text.as_ref().err()?.as_bytes()))),
         body: body.ok().and_then(Result::ok),
+        large_body_bytes: event.whole().object().map(|object| object.body_size),
     }
 }
 
@@ -134,6 +135,8 @@ impl DeliveryHost for TenantHost {
             low_water: gateway.pressure.limits().low_water,
             high_water: gateway.pressure.limits().high_water,
             pressure: gateway.pressure.level().name(),
+            spilled_events: gateway.spill_status().map(|spill| spill.events),
+            spilled_seconds: gateway.spill_status().map(|spill| spill.oldest_seconds),
         });
         status.unwrap_or_default()
     }

@@ -1,0 +1,110 @@
+//! Fetches the body of a large event for each attempt. At all other times the worker holds only the pointer.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use hookgate_message::Message;
+use hookgate_payloads::{PayloadError, PayloadStore};
+use tokio::sync::{Semaphore, SemaphorePermit};
+
+use super::Processor;
+use crate::event::Event;
+use crate::parking::backlog::store::BacklogStore;
+use crate::parking::kept::{KeepError, KeptBodies};
+use crate::routing::ActiveDestination;
+use crate::telemetry::Telemetry;
+
+/// A worker's access to the payload store.
+pub(crate) struct LargeBodies {
+    pub store: Arc<PayloadStore>,
+    pub kept: Arc<KeptBodies>,
+    /// One permit for each byte. It is separate from the limit on received messages, so that small events do not wait.
+    memory: Semaphore,
+    max_bytes: u32,
+}
+
+/// A message with its real body, which counts against the worker's memory limit until it is dropped.
+pub(super) struct FetchedMessage<'a> {
+    pub message: Message,
+    telemetry: &'a Telemetry,
+    _memory: [Option<SemaphorePermit<'a>>; 2],
+}
+
+impl Drop for FetchedMessage<'_> {
+    fn drop(&mut self) {
+        self.telemetry.add_bytes(-1, self.message.body.len());
+    }
+}
+
+impl LargeBodies {
+    pub fn new(store: Arc<PayloadStore>, parking: Arc<dyn BacklogStore>, max_bytes: usize) -> Self {
+        let max_bytes = u32::try_from(max_bytes).unwrap_or(u32::MAX);
+        Self {
+            kept: KeptBodies::new(Arc::clone(&store), parking),
+            store,
+            memory: Semaphore::new(max_bytes as usize),
+            max_bytes,
+        }
+    }
+}
+
+impl<D, P> Processor<D, P> {
+    /// Waits until a large body fits into half of the memory beside the destination's others, so that one slow destination
+    /// cannot take all of it.
+    pub(super) async fn memory_share<'a>(
+        &self,
+        active: &'a ActiveDestination<D>,
+        message: &Message,
+    ) -> Option<SemaphorePermit<'a>> {
+        let half = self.large.as_ref()?.max_bytes / 2;
+        let bytes = u32::try_from(message.object()?.size)
+            .unwrap_or(half)
+            .min(half);
+        let share = active
+            .large_memory
+            .get_or_init(|| Semaphore::new(half as usize));
+        share.acquire_many(bytes).await.ok()
+    }
+
+    /// Waits for memory and fetches the body of a pointer message. Returns `None` for any other message.
+    pub(super) async fn fetch<'a>(
+        &'a self,
+        message: &Message,
+        share: Option<SemaphorePermit<'a>>,
+    ) -> Result<Option<FetchedMessage<'a>>, PayloadError> {
+        let Some(object) = message.object() else {
+            return Ok(None);
+        };
+        let large = self.large.as_ref().ok_or(PayloadError::NotConfigured)?;
+        let bytes = u32::try_from(object.size)
+            .unwrap_or(u32::MAX)
+            .min(large.max_bytes);
+        let memory = large.memory.acquire_many(bytes).await.ok();
+        let message = Box::pin(large.store.resolve(message)).await?;
+        self.telemetry.add_bytes(1, message.body.len());
+        Ok(Some(FetchedMessage {
+            message,
+            telemetry: &self.telemetry,
+            _memory: [memory, share],
+        }))
+    }
+
+    pub(crate) fn kept_bodies(&self) -> Option<Arc<KeptBodies>> {
+        self.large.as_ref().map(|large| Arc::clone(&large.kept))
+    }
+
+    /// Returns an event as a new backlog entry or parked event must hold it.
+    pub(crate) async fn keep<'a>(&self, event: &'a Event) -> Result<Cow<'a, Event>, KeepError> {
+        match self.large.as_ref().filter(|_| event.is_large()) {
+            Some(large) => Box::pin(large.kept.keep(event)).await.map(Cow::Owned),
+            None => Ok(Cow::Borrowed(event)),
+        }
+    }
+
+    /// See [`KeptBodies::delete`].
+    pub(super) async fn delete_kept(&self, event: &Event, place: Option<(&str, &str)>) {
+        if let Some(large) = &self.large {
+            large.kept.delete(event, place).await;
+        }
+    }
+}

@@ -1,0 +1,272 @@
+//! Stores objects as files. A file is written under a temporary name, synced and renamed, and never changes afterwards.
+
+use std::collections::HashSet;
+use std::fs::{self, File, Metadata};
+use std::io::{self, ErrorKind, Read as _, Write as _};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, SystemTime};
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use hookgate_process::directory::create_private_directory;
+use hookgate_process::failpoint;
+use tokio::sync::Semaphore;
+
+use crate::objects::{KEPT, LARGE, ListedObject, Objects, SPILL};
+
+const TEMPORARY: &str = "tmp/";
+
+/// The age from which a temporary file was left by a crash.
+const ABANDONED: Duration = Duration::from_hours(1);
+
+/// The maximum number of threads that wait for the disk.
+const MAX_THREADS: usize = 32;
+
+/// The free space that is left to other users of the file system, such as the embedded queue, which must keep working for
+/// the spill to drain. On a small file system it is a tenth of the size.
+const RESERVE: u64 = 256 << 20;
+
+/// A file is synced in pieces of this size, because the syncs of the embedded queue wait behind each one.
+const PIECE: usize = 256 << 10;
+
+/// The fail point at which a temporary file is complete.
+const BEFORE_RENAME: &str = "before-rename";
+
+/// The files of a payload store. Its public methods block.
+#[derive(Clone)]
+pub struct Directory {
+    root: Arc<Path>,
+    threads: Arc<Semaphore>,
+    /// The directories whose own entries this process has synced.
+    durable: Arc<Mutex<HashSet<PathBuf>>>,
+}
+
+/// Converts the error for a missing file to `None`.
+fn if_exists<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    match result {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        result => result.map(Some),
+    }
+}
+
+fn sync_directory(path: &Path) -> io::Result<()> {
+    File::open(path.join("."))?.sync_all()
+}
+
+impl Directory {
+    /// Names a directory, which is created at the first write.
+    pub fn new(root: &Path) -> Self {
+        Self {
+            root: root.into(),
+            threads: Arc::new(Semaphore::new(MAX_THREADS)),
+            durable: Arc::default(),
+        }
+    }
+
+    async fn blocking<T: Send + 'static>(
+        &self,
+        key: &str,
+        work: impl FnOnce(&Self, &str) -> io::Result<T> + Send + 'static,
+    ) -> io::Result<T> {
+        let (this, key, permit) = (
+            self.clone(),
+            key.to_owned(),
+            Arc::clone(&self.threads).acquire_owned().await,
+        );
+        tokio::task::spawn_blocking(move || {
+            let _permit = permit;
+            work(&this, &key)
+        })
+        .await?
+    }
+
+    /// Calls `create` with an object's path, and makes that path durable.
+    fn publish(&self, key: &str, create: impl FnOnce(&Path) -> io::Result<()>) -> io::Result<()> {
+        let path = self.root.join(key);
+        let parent = path.parent().unwrap_or(&self.root);
+        let durable = || self.durable.lock().unwrap_or_else(PoisonError::into_inner);
+        // A directory that exists may have been created a moment ago by another thread, which has yet to sync it.
+        if !parent.is_dir() || !durable().contains(parent) {
+            create_private_directory(parent)?;
+            for ancestor in parent.ancestors().skip(1) {
+                // A directory above the root may be unreadable or read-only. This process has then not changed it.
+                sync_directory(ancestor).or_else(|error| {
+                    if ancestor.starts_with(&self.root) {
+                        Err(error)
+                    } else {
+                        Ok(())
+                    }
+                })?;
+            }
+            durable().insert(parent.to_owned());
+        }
+        create(&path)?;
+        sync_directory(parent)
+    }
+
+    fn write(&self, key: &str, bytes: &[u8]) -> io::Result<()> {
+        let directory = self.root.join(TEMPORARY);
+        create_private_directory(&directory)?;
+        let space = rustix::fs::statvfs(&directory)?;
+        let [free, total] =
+            [space.f_bavail, space.f_blocks].map(|blocks| blocks.saturating_mul(space.f_frsize));
+        if total > 0 && free < bytes.len() as u64 + RESERVE.min(total / 10) {
+            return Err(io::Error::new(
+                ErrorKind::StorageFull,
+                "the disk is almost full",
+            ));
+        }
+        let temporary = directory.join(format!("{:032x}", fastrand::u128(..)));
+        let mut file = File::create_new(&temporary)?;
+        let written = bytes
+            .chunks(PIECE)
+            .try_for_each(|piece| file.write_all(piece).and_then(|()| file.sync_data()));
+        failpoint::here(BEFORE_RENAME);
+        written
+            .and_then(|()| self.publish(key, |path| fs::rename(&temporary, path)))
+            .inspect_err(|_| drop(fs::remove_file(&temporary)))
+    }
+
+    /// Visits each file below `prefix`. Files may be removed meanwhile.
+    fn walk(
+        &self,
+        prefix: &str,
+        visit: &mut dyn FnMut(String, &Metadata) -> io::Result<()>,
+    ) -> io::Result<()> {
+        for entry in if_exists(fs::read_dir(self.root.join(prefix)))?
+            .into_iter()
+            .flatten()
+        {
+            let entry = entry?;
+            let key = format!("{prefix}{}", entry.file_name().display());
+            match if_exists(entry.metadata())? {
+                Some(found) if found.is_dir() => self.walk(&(key + "/"), visit)?,
+                Some(found) if found.is_file() => visit(key, &found)?,
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    fn remove_from(
+        &self,
+        area: &str,
+        mut is_expired: impl FnMut(SystemTime) -> bool,
+    ) -> io::Result<()> {
+        self.walk(area, &mut |key, found| {
+            let (path, written) = (self.root.join(key), found.modified()?);
+            // The same body may have been written again while `is_expired` was running.
+            if is_expired(written)
+                && if_exists(fs::metadata(&path).and_then(|now| now.modified()))? == Some(written)
+            {
+                if_exists(fs::remove_file(path))?;
+            }
+            Ok(())
+        })
+    }
+
+    /// Removes abandoned temporary files, and each large body for whose time of writing `is_expired` returns true.
+    pub fn clean_up(
+        &self,
+        now: SystemTime,
+        is_expired: impl FnMut(SystemTime) -> bool,
+    ) -> io::Result<()> {
+        self.remove_from(TEMPORARY, |written| written + ABANDONED < now)?;
+        self.remove_from(LARGE, is_expired)
+    }
+
+    /// Copies the objects that `target` does not have yet, without syncing them. Returns their number.
+    pub fn copy_new(&self, target: &Path) -> io::Result<u64> {
+        let mut copied = 0;
+        create_private_directory(target)?;
+        for area in [SPILL, KEPT, LARGE] {
+            self.walk(area, &mut |key, _| {
+                let copy = target.join(&key);
+                if !copy.exists() {
+                    create_private_directory(copy.parent().unwrap_or(target))?;
+                    copied += u64::from(if_exists(fs::copy(self.root.join(key), copy))?.is_some());
+                }
+                Ok(())
+            })?;
+        }
+        Ok(copied)
+    }
+
+    /// Fails unless this process may write to the directory or create it. Creates nothing.
+    pub(crate) fn check_access(&self) -> io::Result<()> {
+        for path in self.root.ancestors() {
+            if if_exists(
+                rustix::fs::access(path.join("."), rustix::fs::Access::WRITE_OK)
+                    .map_err(io::Error::from),
+            )?
+            .is_some()
+            {
+                break;
+            }
+        }
+        Ok(())
+    }
+}
+
+#[async_trait]
+impl Objects for Directory {
+    async fn put(&self, key: &str, bytes: Bytes) -> io::Result<()> {
+        self.blocking(key, move |this, key| this.write(key, &bytes))
+            .await
+    }
+
+    async fn get(&self, key: &str, limit: usize) -> io::Result<Option<Bytes>> {
+        self.blocking(key, move |this, key| {
+            let Some(file) = if_exists(File::open(this.root.join(key)))? else {
+                return Ok(None);
+            };
+            let mut bytes = Vec::with_capacity(
+                usize::try_from(file.metadata()?.len()).map_or(limit, |size| size.min(limit)),
+            );
+            file.take((limit as u64).saturating_add(1))
+                .read_to_end(&mut bytes)?;
+            Ok(Some(bytes.into()))
+        })
+        .await
+    }
+
+    async fn copy(&self, from: &str, to: &str) -> io::Result<bool> {
+        let from = self.root.join(from);
+        self.blocking(to, move |this, to| {
+            // Not every file system has hard links.
+            if this.publish(to, |path| fs::hard_link(&from, path)).is_ok() {
+                return Ok(true);
+            }
+            if_exists(fs::read(from))?
+                .map_or(Ok(false), |bytes| this.write(to, &bytes).map(|()| true))
+        })
+        .await
+    }
+
+    async fn delete(&self, key: &str) -> io::Result<()> {
+        self.blocking(key, |this, key| {
+            if_exists(fs::remove_file(this.root.join(key))).map(drop)
+        })
+        .await
+    }
+
+    async fn list(
+        &self,
+        prefix: &str,
+        _: Option<String>,
+    ) -> io::Result<(Vec<ListedObject>, Option<String>)> {
+        self.blocking(prefix, |this, prefix| {
+            let mut objects = Vec::new();
+            this.walk(prefix, &mut |key, found| {
+                objects.push(ListedObject {
+                    key,
+                    size: found.len(),
+                });
+                Ok(())
+            })?;
+            Ok((objects, None))
+        })
+        .await
+    }
+}

@@ -1,0 +1,142 @@
+//! Writes, verifies and copies the objects of pointer messages.
+//!
+//! An object's key follows from the event's source and the digest. A pointer to any other location is never followed.
+
+use bytes::Bytes;
+use data_encoding::HEXLOWER;
+use hookgate_message::{MAX_LARGE_BODY, Message, ObjectDigest, ObjectLocation, attribute};
+use ring::digest::{SHA256, digest};
+
+use crate::error::PayloadError;
+use crate::objects::{KEPT, LARGE};
+use crate::store::PayloadStore;
+
+/// The attribute in which a stored pointer message names its own copy of the object. No queue message has it.
+pub const KEPT_ATTRIBUTE: &str = "hookgate-kept";
+
+/// The maximum size of an object: the largest body in base64.
+const MAX_OBJECT: usize = MAX_LARGE_BODY.div_ceil(3) * 4;
+
+/// Returns the SHA-256 digest of `bytes` in lowercase hexadecimal.
+pub fn sha256_hex(bytes: &[u8]) -> String {
+    HEXLOWER.encode(digest(&SHA256, bytes).as_ref())
+}
+
+fn key_of(message: &Message, object: &ObjectDigest) -> String {
+    let source = message.attribute(attribute::SOURCE).unwrap_or_default();
+    format!(
+        "{LARGE}{}/{}",
+        source.trim_start_matches('/'),
+        object.sha256
+    )
+}
+
+fn kept_key(message: &Message) -> Option<String> {
+    Some(format!("{KEPT}{}", message.attribute(KEPT_ATTRIBUTE)?))
+}
+
+impl PayloadStore {
+    /// Stores a message's body, whose digest is `object`.
+    pub async fn put_large(
+        &self,
+        message: &Message,
+        object: &ObjectDigest,
+    ) -> Result<(), PayloadError> {
+        self.put(&key_of(message, object), message.body.clone())
+            .await
+    }
+
+    /// Replaces a message's body with a pointer to the object that [`Self::put_large`] writes. An object that no consumer
+    /// would read is left in the message.
+    pub fn pointer(&self, message: Message, object: &ObjectDigest) -> Message {
+        let location = self.location().of_key(&key_of(&message, object));
+        if object.size > MAX_OBJECT {
+            message
+        } else {
+            message.into_pointer(&location, object)
+        }
+    }
+
+    /// Returns the keys at which a pointer's object may be, starting with its kept copy.
+    fn keys_of(&self, message: &Message) -> Result<(Vec<String>, ObjectDigest), PayloadError> {
+        let object = message
+            .object()
+            .filter(|object| object.size <= MAX_OBJECT)
+            .ok_or(PayloadError::Outside)?;
+        let original = Some(key_of(message, &object))
+            .filter(|key| message.object_location() == Some(self.location().of_key(key)));
+        Ok((
+            kept_key(message).into_iter().chain(original).collect(),
+            object,
+        ))
+    }
+
+    /// Fetches and verifies the object of a pointer message, and returns the message with its real body.
+    pub async fn resolve(&self, message: &Message) -> Result<Message, PayloadError> {
+        let ((keys, object), mut failure) = (self.keys_of(message)?, PayloadError::Outside);
+        for key in keys {
+            match self.verified(key, &object).await {
+                Ok(body) => {
+                    let mut resolved = message.clone().with_object(body);
+                    resolved
+                        .attributes
+                        .retain(|(name, _)| name != KEPT_ATTRIBUTE);
+                    return Ok(resolved);
+                }
+                Err(error @ PayloadError::Unavailable { .. }) => return Err(error),
+                Err(error) if failure == PayloadError::Outside => failure = error,
+                Err(_) => {}
+            }
+        }
+        Err(failure)
+    }
+
+    async fn verified(&self, key: String, object: &ObjectDigest) -> Result<Bytes, PayloadError> {
+        let body = self.get(&key, object.size).await?;
+        match tokio::task::spawn_blocking(move || (sha256_hex(&body), body)).await {
+            Ok((sha256, body)) if sha256 == object.sha256 => Ok(body),
+            Ok(_) => Err(PayloadError::Altered(key)),
+            Err(error) => Err(self.location().failure("verify", &error.into())),
+        }
+    }
+
+    /// Returns the large body at `path`, which is the bucket and the key of a pointer with a slash between them.
+    pub async fn get_large(&self, path: &str) -> Result<Bytes, PayloadError> {
+        let ObjectLocation { bucket, key } = self.location().of_key(LARGE);
+        let name = path
+            .strip_prefix(&format!("{bucket}/{key}"))
+            .ok_or(PayloadError::Outside)?;
+        let sha256 = name.rsplit('/').next().unwrap_or_default().to_owned();
+        self.verified(
+            format!("{LARGE}{name}"),
+            &ObjectDigest {
+                size: MAX_OBJECT,
+                sha256,
+                body_size: 0,
+            },
+        )
+        .await
+    }
+
+    /// Copies the object of a pointer message to the new `name` below [`KEPT`]. Returns false if there is nothing to copy.
+    pub async fn keep(&self, message: &Message, name: &str) -> Result<bool, PayloadError> {
+        for key in self
+            .keys_of(message)
+            .map(|(keys, _)| keys)
+            .unwrap_or_default()
+        {
+            match self.copy(&key, &format!("{KEPT}{name}")).await {
+                Ok(false) | Err(PayloadError::Outside) => {}
+                result => return result,
+            }
+        }
+        Ok(false)
+    }
+
+    /// Deletes a message's kept copy, if it has one. After a failure, the copy is left to the search for orphans.
+    pub async fn delete_kept(&self, message: &Message) {
+        if let Some(key) = kept_key(message) {
+            let _ = self.delete(&key).await;
+        }
+    }
+}

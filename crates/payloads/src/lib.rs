@@ -1,0 +1,34 @@
+//! The payload store, which holds the events that the queue cannot take. It is a directory or a prefix in S3.
+//!
+//! | Area | Contents | Removed |
+//! |---|---|---|
+//! | [`LARGE`] | The bodies of pointer messages | By age, after the queue's retention |
+//! | [`KEPT`] | A copy of such a body for each backlog entry or parked event | With that record |
+//! | [`SPILL`] | Events that have been accepted but not queued yet | Once they are queued |
+//!
+//! | Module | Responsibility |
+//! |---|---|
+//! | `location` | Parses and describes the store's location |
+//! | `objects` | The interface that `directory` and `s3` implement |
+//! | `store` | [`PayloadStore`], which adds key validation, timeouts, logs and metrics |
+//! | `large` | Writes, verifies and copies the objects of pointer messages |
+//! | `lifecycle`, `mount` | Find settings under which objects would be lost |
+
+mod directory;
+mod error;
+mod large;
+mod lifecycle;
+mod location;
+mod mount;
+mod objects;
+mod s3;
+mod store;
+#[cfg(test)]
+mod tests;
+
+pub use directory::Directory;
+pub use error::PayloadError;
+pub use large::{KEPT_ATTRIBUTE, sha256_hex};
+pub use location::PayloadLocation;
+pub use objects::{KEPT, LARGE, ListedObject, SPILL};
+pub use store::PayloadStore;

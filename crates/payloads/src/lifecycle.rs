@@ -1,0 +1,156 @@
+//! Finds lifecycle rules that would remove objects too early, or never.
+
+use std::io;
+use std::time::Duration;
+
+use aws_smithy_xml::decode::ScopedDecoder;
+use tokio::time::timeout;
+
+use crate::location::PayloadLocation;
+use crate::objects::{KEPT, LARGE, SPILL};
+use crate::s3::{S3Objects, children, read_xml, text};
+use crate::store::timeout_for;
+
+const DAY: u64 = 24 * 60 * 60;
+
+#[derive(Default)]
+struct Rule {
+    id: String,
+    prefix: String,
+    /// Set if the rule is disabled or needs a tag, which no object of the store has.
+    is_inactive: bool,
+    /// The age in days at which objects are deleted, or archived so that they cannot be read. A fixed date counts as 0.
+    days: Option<u64>,
+}
+
+impl Rule {
+    fn read(&mut self, element: &mut ScopedDecoder<'_, '_>) {
+        children(element, |name, element| match name {
+            "ID" => self.id = text(element),
+            "Prefix" => self.prefix = text(element),
+            "Status" => self.is_inactive |= text(element) != "Enabled",
+            "Tag" => children(element, |_, part| {
+                self.is_inactive |= !text(part).is_empty();
+            }),
+            "Filter" | "And" => self.read(element),
+            "Expiration" | "Transition" => {
+                let (mut days, mut removes) = (None, name == "Expiration");
+                children(element, |name, element| match name {
+                    "Days" => days = text(element).parse().ok(),
+                    "Date" => days = Some(0),
+                    "StorageClass" => {
+                        removes = matches!(&*text(element), "GLACIER" | "DEEP_ARCHIVE");
+                    }
+                    _ => {}
+                });
+                self.days = self.days.into_iter().chain(days.filter(|_| removes)).min();
+            }
+            _ => {}
+        });
+    }
+
+    fn overlaps(&self, area: &str) -> bool {
+        area.starts_with(&self.prefix) || self.prefix.starts_with(area)
+    }
+}
+
+fn warnings(xml: Option<&[u8]>, prefix: &str, needed: Option<Duration>) -> io::Result<Vec<String>> {
+    let (mut warnings, mut is_covered, large) = (Vec::new(), false, format!("{prefix}{LARGE}"));
+    let needed = needed.map(|needed| needed.as_secs().div_ceil(DAY));
+    let hint = match needed {
+        Some(days) => format!("hint: expire only the prefix {large}, after at least {days} days"),
+        None => "hint: remove the rule".into(),
+    };
+    read_xml(
+        xml.unwrap_or(b"<LifecycleConfiguration/>"),
+        "LifecycleConfiguration",
+        |_, element| {
+            let mut rule = Rule::default();
+            rule.read(element);
+            let (Some(days), false, id) = (rule.days, rule.is_inactive, &rule.id) else {
+                return;
+            };
+            for (area, events) in [(KEPT, "parked and backlogged"), (SPILL, "spilled")] {
+                if rule.overlaps(&format!("{prefix}{area}")) {
+                    warnings.push(format!("the lifecycle rule {id:?} covers {prefix}{area}, so {events} events can be lost\n{hint}"));
+                }
+            }
+            if rule.overlaps(&large) && needed.is_none_or(|needed| days < needed) {
+                warnings.push(format!("the lifecycle rule {id:?} removes large bodies after {days} days, when their messages may still be queued\n{hint}"));
+            }
+            is_covered |= large.starts_with(&rule.prefix);
+        },
+    )?;
+    if !is_covered && needed.is_some() {
+        warnings.push(format!(
+            "no lifecycle rule covers {large}, so large bodies are never removed\n{hint}"
+        ));
+    }
+    Ok(warnings)
+}
+
+impl PayloadLocation {
+    /// Returns warnings about the bucket's lifecycle rules. Large bodies are `needed` for this long, or else for ever.
+    pub async fn lifecycle_warnings(&self, needed: Option<Duration>) -> Vec<String> {
+        let Self::S3 {
+            bucket,
+            prefix,
+            aws,
+        } = self
+        else {
+            return Vec::new();
+        };
+        let xml = timeout(
+            timeout_for(0),
+            S3Objects::new(bucket, prefix, aws).lifecycle(),
+        )
+        .await;
+        let found = xml
+            .map_err(io::Error::from)
+            .flatten()
+            .and_then(|xml| warnings(xml.as_deref(), prefix, needed));
+        found.unwrap_or_else(|error| {
+            vec![format!(
+                "the lifecycle rules cannot be read (s3:GetLifecycleConfiguration): {error}"
+            )]
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_long_enough_rule_for_large_bodies_has_no_warning() {
+        let days = |days| format!("<Expiration><Days>{days}</Days></Expiration>");
+        let archive = |class| {
+            format!(
+                "{}<Transition><Days>1</Days><StorageClass>{class}</StorageClass></Transition>",
+                days(30)
+            )
+        };
+        let (large, none) = (
+            "<Filter><Prefix>p/large/</Prefix></Filter>",
+            "no lifecycle rule",
+        );
+        for (filter, action, expected) in [
+            (large, days(19), &[][..]),
+            (large, days(18), &["after 18 days"]),
+            (large, archive("GLACIER_IR"), &[]),
+            (large, archive("GLACIER"), &["after 1 days"]),
+            (large, "<Expiration><Date>2030-01-01T00:00:00Z</Date></Expiration>".into(), &["after 0 days"]),
+            ("<Filter/>", days(30), &["covers p/kept/", "covers p/spill/"]),
+            ("<Prefix>p/spill/acme</Prefix>", days(30), &["covers p/spill/", none]),
+            ("<Prefix>other/</Prefix>", days(1), &[none]),
+            ("<Status>Disabled</Status>", days(1), &[none]),
+            ("<Filter><And><Tag><Key>a</Key></Tag></And></Filter>", days(1), &[none]),
+            ("", "<Expiration><ExpiredObjectDeleteMarker>true</ExpiredObjectDeleteMarker></Expiration>".into(), &[none]),
+        ] {
+            let xml = format!("<LifecycleConfiguration><Rule><ID>r</ID>{filter}{action}</Rule></LifecycleConfiguration>");
+            let found = warnings(Some(xml.as_bytes()), "p/", Some(Duration::from_secs(18 * DAY + 1))).unwrap();
+            assert_eq!(found.len(), expected.len(), "{xml}: {found:?}");
+            assert!(found.iter().zip(expected).all(|(found, text)| found.contains(text)), "{xml}: {found:?}");
+        }
+    }
+}

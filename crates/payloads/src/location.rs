@@ -1,0 +1,126 @@
+//! The location of a payload store.
+
+use std::fmt;
+use std::path::{Path, PathBuf};
+
+use hookgate_message::ObjectLocation;
+use hookgate_net::aws::AwsSettings;
+
+use crate::objects::is_valid_key;
+
+/// The bucket that pointers name if the store is a directory.
+const DIRECTORY_BUCKET: &str = "hookgate-payloads";
+
+/// The maximum length of a prefix, which leaves room for the rest of a key within the 1,024 bytes that S3 allows.
+const MAX_PREFIX: usize = 512;
+
+/// Where the objects are stored.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum PayloadLocation {
+    /// Files below this directory.
+    Directory(PathBuf),
+    /// Objects in S3.
+    S3 {
+        /// The bucket's name.
+        bucket: String,
+        /// The start of every key. It is empty or ends with a slash.
+        prefix: String,
+        /// The region, endpoint and proxy.
+        aws: Box<AwsSettings>,
+    },
+}
+
+impl PayloadLocation {
+    /// Parses `s3://BUCKET` or `s3://BUCKET/PREFIX`. The error describes the allowed form.
+    pub fn in_s3(url: &str, aws: AwsSettings) -> Result<Self, &'static str> {
+        let parts = url
+            .trim()
+            .split_once("://")
+            .filter(|(scheme, _)| scheme.eq_ignore_ascii_case("s3"));
+        let path = parts
+            .ok_or("the value is not an S3 URL\nhint: write it as \"s3://BUCKET/PREFIX\"")?
+            .1
+            .trim_end_matches('/');
+        let (bucket, prefix) = path.split_once('/').unwrap_or((path, ""));
+        if !is_valid_key(bucket) || bucket.bytes().any(|byte| byte.is_ascii_uppercase()) {
+            return Err(
+                "the bucket's name must consist of lower-case letters, digits, `-` and `.`",
+            );
+        }
+        if !is_valid_key(path) || prefix.len() > MAX_PREFIX {
+            return Err(
+                "the prefix must have at most 512 letters, digits, `-`, `_` and `.`, with single slashes between its parts",
+            );
+        }
+        Ok(Self::S3 {
+            bucket: bucket.to_owned(),
+            prefix: if prefix.is_empty() {
+                String::new()
+            } else {
+                format!("{prefix}/")
+            },
+            aws: aws.into(),
+        })
+    }
+
+    /// Returns the directory, or `None` if the store is in S3.
+    pub fn directory(&self) -> Option<&Path> {
+        match self {
+            Self::Directory(path) => Some(path),
+            Self::S3 { .. } => None,
+        }
+    }
+
+    /// Returns how a pointer names the object with this key.
+    pub(crate) fn of_key(&self, key: &str) -> ObjectLocation {
+        let (bucket, prefix) = match self {
+            Self::Directory(_) => (DIRECTORY_BUCKET, ""),
+            Self::S3 { bucket, prefix, .. } => (&**bucket, &**prefix),
+        };
+        ObjectLocation {
+            bucket: bucket.to_owned(),
+            key: format!("{prefix}{key}"),
+        }
+    }
+}
+
+impl fmt::Display for PayloadLocation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Directory(path) => path.display().fmt(f),
+            Self::S3 { bucket, prefix, .. } => write!(f, "s3://{bucket}/{prefix}"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_url_is_read_as_people_write_it() {
+        let parse =
+            |url| PayloadLocation::in_s3(url, AwsSettings::default()).map(|at| at.to_string());
+        for (url, expected) in [
+            ("s3://b", "s3://b/"),
+            ("s3://b/", "s3://b/"),
+            (" S3://b.c/P/q// ", "s3://b.c/P/q/"),
+        ] {
+            assert_eq!(parse(url).as_deref(), Ok(expected));
+        }
+        for url in [
+            "",
+            "b/p",
+            "https://b/p",
+            "s3://",
+            "s3:///p",
+            "s3://B",
+            "s3://b/../p",
+            "s3://b//p",
+            "s3://b/a b",
+            "s3://b?x",
+        ] {
+            assert!(parse(url).is_err(), "{url}");
+        }
+    }
+}

@@ -1,0 +1,57 @@
+//! The interface between the payload store and a directory or a bucket.
+
+use std::io;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+
+/// The area of the bodies of pointer messages.
+pub const LARGE: &str = "large/";
+/// The area of the copies that belong to backlog entries and parked events.
+pub const KEPT: &str = "kept/";
+/// The area of spilled events.
+pub const SPILL: &str = "spill/";
+
+/// An entry of a listing.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ListedObject {
+    /// The key, relative to the store.
+    pub key: String,
+    /// The size in bytes.
+    pub size: u64,
+}
+
+/// Returns whether a key is a relative path that stays below its base, and needs no escaping in a URL.
+pub(crate) fn is_valid_key(key: &str) -> bool {
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
+    key.split('/').all(|part| {
+        !matches!(part, "" | "." | "..") && part.len() <= 255 && part.bytes().all(is_plain)
+    })
+}
+
+/// A durable, strongly consistent store of objects. Callers pass only valid keys.
+///
+/// # Cancel safety
+///
+/// An operation that fails or is dropped takes effect completely or not at all, possibly later.
+#[async_trait]
+pub(crate) trait Objects: Send + Sync {
+    /// Creates or replaces an object. It is durable on return.
+    async fn put(&self, key: &str, bytes: Bytes) -> io::Result<()>;
+
+    /// Returns an object, or `None` if there is none. Reading may stop once it has exceeded `limit` bytes.
+    async fn get(&self, key: &str, limit: usize) -> io::Result<Option<Bytes>>;
+
+    /// Durably copies an object to a new key. Returns false if `from` does not exist.
+    async fn copy(&self, from: &str, to: &str) -> io::Result<bool>;
+
+    /// Deletes an object if it exists. It may return after a power failure.
+    async fn delete(&self, key: &str) -> io::Result<()>;
+
+    /// Returns some of the objects below `prefix`, which ends with a slash, and a token for the rest if there are more.
+    async fn list(
+        &self,
+        prefix: &str,
+        token: Option<String>,
+    ) -> io::Result<(Vec<ListedObject>, Option<String>)>;
+}

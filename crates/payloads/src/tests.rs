@@ -1,0 +1,208 @@
+//! The contract of a payload store, for a directory and for an S3 server that checks signatures.
+
+use std::process::Command;
+use std::sync::Arc;
+
+use hookgate_backends::s3::S3Server;
+use hookgate_message::{Message, ObjectDigest, ObjectLocation};
+use hookgate_net::aws::AwsSettings;
+use prometheus_client::metrics::counter::Counter;
+use tokio::task::JoinSet;
+
+use super::*;
+
+async fn objects_are_replaced_copied_and_deleted(store: &PayloadStore) {
+    let (key, copy) = ("spill/t/s/a", "kept/x/a");
+    assert_eq!(
+        store.get(key, 9).await,
+        Err(PayloadError::Missing(key.into()))
+    );
+    assert_eq!(store.copy(key, copy).await, Ok(false));
+    store.put(key, "first".into()).await.unwrap();
+    assert_eq!(store.copy(key, copy).await, Ok(true));
+    store.put(key, "second".into()).await.unwrap();
+    assert_eq!(store.get(key, 6).await.unwrap(), "second");
+    assert_eq!(
+        store.get(key, 5).await,
+        Err(PayloadError::Altered(key.into()))
+    );
+    for _ in 0..2 {
+        store.delete(key).await.unwrap();
+    }
+    assert_eq!(store.list(SPILL).await.unwrap(), []);
+    assert_eq!(store.get(copy, 9).await.unwrap(), "first");
+    for key in [
+        "",
+        "/a",
+        "../a",
+        "large/../kept/x/a",
+        "a//b",
+        "a?b",
+        "a%2fb",
+    ] {
+        assert_eq!(store.get(key, 9).await, Err(PayloadError::Outside), "{key}");
+    }
+}
+
+async fn a_listing_has_more_than_one_page(store: &Arc<PayloadStore>) {
+    let expected: Vec<_> = (0..1005)
+        .map(|n| ListedObject {
+            key: format!("spill/t{}/s/{n:04}", n / 600),
+            size: 2,
+        })
+        .collect();
+    let mut writers = JoinSet::new();
+    for objects in expected.chunks(256) {
+        let (store, objects) = (Arc::clone(store), objects.to_vec());
+        writers.spawn(async move {
+            for object in objects {
+                store.put(&object.key, "ab".into()).await.unwrap();
+            }
+        });
+    }
+    writers.join_all().await;
+    let mut listed = store.list(SPILL).await.unwrap();
+    listed.sort();
+    assert_eq!(listed, expected);
+}
+
+async fn a_pointer_leads_only_to_its_own_unchanged_object(store: &PayloadStore) {
+    let message = Message {
+        deduplication_id: "d".into(),
+        group_id: "g".into(),
+        attributes: vec![
+            ("ce-source".into(), "/t/s".into()),
+            ("hookgate".into(), r#"{"v":1}"#.into()),
+        ],
+        body: "body".into(),
+    };
+    let object = ObjectDigest {
+        size: 4,
+        sha256: sha256_hex(b"body"),
+        body_size: 4,
+    };
+    let (mut pointer, key) = (
+        store.pointer(message.clone(), &object),
+        format!("large/t/s/{}", object.sha256),
+    );
+    assert_eq!(
+        store.resolve(&pointer).await,
+        Err(PayloadError::Missing(key.clone()))
+    );
+    store.put_large(&message, &object).await.unwrap();
+    assert_eq!(store.resolve(&pointer).await.as_ref(), Ok(&message));
+
+    let own = pointer.object_location().unwrap();
+    assert_eq!(
+        store
+            .get_large(&format!("{}/{}", own.bucket, own.key))
+            .await
+            .unwrap(),
+        "body"
+    );
+    for (bucket, key) in [
+        ("other", own.key.clone()),
+        (&own.bucket, format!("x/{}", own.key)),
+        (&own.bucket, own.key.replace("/t/", "/u/")),
+    ] {
+        let foreign = message.clone().into_pointer(
+            &ObjectLocation {
+                bucket: bucket.into(),
+                key,
+            },
+            &object,
+        );
+        assert_eq!(store.resolve(&foreign).await, Err(PayloadError::Outside));
+        assert_eq!(store.keep(&foreign, "x/foreign").await, Ok(false));
+    }
+
+    assert_eq!(store.keep(&pointer, "x/b").await, Ok(true));
+    store.put(&key, "BODY".into()).await.unwrap();
+    assert_eq!(
+        store.resolve(&pointer).await,
+        Err(PayloadError::Altered(key))
+    );
+    pointer
+        .attributes
+        .push((KEPT_ATTRIBUTE.into(), "x/b".into()));
+    assert_eq!(store.resolve(&pointer).await, Ok(message));
+    store.delete_kept(&pointer).await;
+    assert_eq!(
+        store.resolve(&pointer).await,
+        Err(PayloadError::Missing("kept/x/b".into()))
+    );
+}
+
+async fn contract(location: PayloadLocation) {
+    location.check(SPILL).await.unwrap();
+    let store = PayloadStore::new(location, Counter::default());
+    objects_are_replaced_copied_and_deleted(&store).await;
+    a_listing_has_more_than_one_page(&store).await;
+    a_pointer_leads_only_to_its_own_unchanged_object(&store).await;
+}
+
+async fn an_unusable_store_is_not_taken_for_an_empty_one(location: PayloadLocation, cause: &str) {
+    let errors = Counter::default();
+    let store = PayloadStore::new(location.clone(), errors.clone());
+    for error in [
+        location.check(SPILL).await.err(),
+        store.put("spill/a", "a".into()).await.err(),
+        store.get("spill/a", 1).await.err(),
+        store.list(SPILL).await.err(),
+    ] {
+        assert!(
+            matches!(&error, Some(PayloadError::Unavailable { cause: found, .. }) if found.contains(cause)),
+            "{error:?}"
+        );
+    }
+    assert_eq!(errors.get(), 3);
+}
+
+#[tokio::test]
+async fn a_directory_meets_the_contract() {
+    let root = tempfile::tempdir().unwrap();
+    contract(PayloadLocation::Directory(root.path().join("new/payloads"))).await;
+    std::fs::write(root.path().join("file"), "").unwrap();
+    an_unusable_store_is_not_taken_for_an_empty_one(
+        PayloadLocation::Directory(root.path().join("file")),
+        "Not a directory",
+    )
+    .await;
+}
+
+/// Credentials come only from the environment, so this test runs itself in a process that has them.
+#[tokio::test]
+async fn s3_meets_the_contract() {
+    if let Ok(endpoint) = std::env::var("CONTRACT_ENDPOINT") {
+        let aws = AwsSettings {
+            region: Some("us-east-1".into()),
+            endpoint: Some(endpoint),
+            proxy: None,
+        };
+        let location =
+            PayloadLocation::in_s3(&format!("s3://{}/some/prefix", S3Server::BUCKET), aws).unwrap();
+        return match std::env::var("AWS_SECRET_ACCESS_KEY").unwrap() == S3Server::SECRET_KEY {
+            true => contract(location).await,
+            false => {
+                an_unusable_store_is_not_taken_for_an_empty_one(location, "SignatureDoesNotMatch")
+                    .await;
+            }
+        };
+    }
+    let server = S3Server::start().unwrap();
+    for secret in [S3Server::SECRET_KEY, "wrong"] {
+        let output = Command::new(std::env::current_exe().unwrap())
+            .args(["--exact", "tests::s3_meets_the_contract"])
+            .env_clear()
+            .envs([
+                ("CONTRACT_ENDPOINT", &*server.endpoint()),
+                ("AWS_ACCESS_KEY_ID", S3Server::ACCESS_KEY),
+                ("AWS_SECRET_ACCESS_KEY", secret),
+                ("AWS_EC2_METADATA_DISABLED", "true"),
+            ])
+            .output()
+            .unwrap();
+        let report = String::from_utf8_lossy(&output.stdout);
+        assert!(report.contains("ok. 1 passed"), "{report}");
+    }
+}

@@ -1,0 +1,79 @@
+//! Stores a body that is too large for the queue in the payload store.
+//!
+//! The object is written after admission, so that a rejected event stores nothing, and before the claim, so that the upload
+//! does not use up the lease.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use hookgate_message::ObjectDigest;
+use hookgate_payloads::sha256_hex;
+
+use super::{Gateway, PendingEvent, PreparedMessage};
+use crate::backend::Backend;
+use crate::delivery::Message;
+use crate::failpoint;
+use crate::outcome::Outcome;
+
+/// An upper bound on the size of a message's attributes, apart from the path and the query.
+const ATTRIBUTES: usize = 96 << 10;
+
+/// The number of bytes by which the claim can lengthen a message, with another id, generation and flags.
+const GROWTH: usize = 256;
+
+/// The time that is added to the response deadline for each MiB of an object.
+const UPLOAD_PER_MIB: Duration = Duration::from_millis(200);
+
+impl PendingEvent {
+    /// Returns the message that the first owner of the event would send, with its whole body.
+    pub(super) fn first_message(&self) -> Message {
+        self.prepared.as_ref().map_or_else(
+            || self.envelope(&self.first_grant("", 0), false).message(),
+            |prepared| prepared.message.clone(),
+        )
+    }
+}
+
+impl<B: Backend> Gateway<B> {
+    /// Builds an event's message ahead of the claim if it may need a pointer.
+    pub(super) fn prepare_if_large(&self, work: &mut PendingEvent) {
+        let (body, target) = (work.delivery.body.len(), work.delivery.target.len());
+        if self.payloads.is_some()
+            && body / 3 * 4 + 2 * target + ATTRIBUTES > self.queue_limits.load().max_message
+        {
+            self.prepare(work, work.first_message(), body);
+        }
+    }
+
+    /// Sets an event's message, and computes the digest of its body if it may need a pointer.
+    pub(super) fn prepare(&self, work: &mut PendingEvent, message: Message, body_size: usize) {
+        let size = message.body.len();
+        let object = (message.size() + GROWTH > self.queue_limits.load().max_message).then(|| {
+            ObjectDigest {
+                size,
+                sha256: sha256_hex(&message.body),
+                body_size,
+            }
+        });
+        work.deadline += UPLOAD_PER_MIB * u32::try_from(size >> 20).unwrap_or(0);
+        work.prepared = Some(Arc::new(PreparedMessage { message, object }));
+    }
+
+    /// Writes an event's object, if it needs one. Writing it again restarts its lifetime.
+    pub(super) async fn upload(&self, work: &PendingEvent) -> Result<(), Outcome> {
+        if let (
+            Some(store),
+            Some(PreparedMessage {
+                message,
+                object: Some(object),
+            }),
+        ) = (&self.payloads, work.prepared.as_deref())
+        {
+            Box::pin(store.put_large(message, object))
+                .await
+                .map_err(|_| Outcome::Unavailable)?;
+            failpoint::here(failpoint::AFTER_UPLOAD);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,153 @@
+//! Tests how spilled events are claimed, with a clock that the tests control.
+
+use hookgate_message::Received;
+use hookgate_payloads::{PayloadLocation, PayloadStore};
+use tempfile::TempDir;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::*;
+
+/// Returns a gateway that spills, and whose claim store is down.
+fn spilling() -> (TestGateway<Weak>, TempDir) {
+    let (mut rig, directory) = (weak(), tempfile::tempdir().unwrap());
+    let gateway = Arc::get_mut(&mut rig.gateway).unwrap();
+    let location = PayloadLocation::Directory(directory.path().into());
+    gateway.payloads = Some(PayloadStore::new(
+        location,
+        gateway.telemetry.payloads.errors.clone(),
+    ));
+    rig.policy.spills = true;
+    rig.down(true);
+    (rig, directory)
+}
+
+async fn until(is_done: impl Fn() -> bool) {
+    let polls = async {
+        while !is_done() {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+    };
+    timeout(Duration::from_secs(30), polls).await.unwrap();
+}
+
+impl TestGateway<Weak> {
+    async fn spill_after(&self, seconds: u64, body: &'static str) {
+        self.clock.advance(Duration::from_secs(seconds));
+        assert!(matches!(self.deliver(body).await, Outcome::Accepted(_)));
+        until(|| self.gateway.tasks.is_empty()).await;
+    }
+
+    async fn start_draining(&self) -> AbortOnDropHandle<()> {
+        self.down(false);
+        AbortOnDropHandle::new(tokio::spawn(
+            Arc::clone(&self.gateway).open_spill().await.unwrap(),
+        ))
+    }
+
+    /// Waits until the spill is empty. Returns the body, generation and flags of each message.
+    async fn drained(&self) -> Vec<String> {
+        until(|| self.gateway.spill_status().unwrap().events == 0).await;
+        let describe = |held: &StoredMessage| {
+            let Received { body, context, .. } = Received::read(&held.message).unwrap();
+            format!(
+                "{} {} {}",
+                body.escape_ascii(),
+                context.generation,
+                context.flags.join(" ")
+            )
+        };
+        self.messages().iter().map(describe).collect()
+    }
+}
+
+#[tokio::test]
+async fn equal_content_is_a_new_event_if_it_was_received_after_the_ttl() {
+    let (mut rig, _directory) = spilling();
+    (rig.policy.no_event_id, rig.policy.content_ttl) = (NoEventId::Hash, Duration::from_secs(400));
+    rig.says(Ok(Verdict::Accept(Event::default())));
+    for seconds in [0, 399, 2] {
+        rig.spill_after(seconds, "a").await;
+    }
+    rig.clock.advance(Duration::from_secs(3600));
+    let _drain = rig.start_draining().await;
+    assert_eq!(
+        rig.drained().await,
+        [
+            "a 0 possible-duplicate spilled",
+            "a 1 possible-duplicate spilled"
+        ]
+    );
+    assert!(matches!(rig.deliver("a").await, Outcome::Accepted(_)));
+}
+
+#[tokio::test]
+async fn time_in_the_spill_does_not_turn_a_duplicate_into_a_redelivery() {
+    let (mut rig, _directory) = spilling();
+    rig.policy.redelivery_after = Some(Duration::from_secs(600));
+    rig.down(false);
+    rig.spill_after(0, "a").await;
+    rig.down(true);
+    for seconds in [600, 1, 1] {
+        rig.spill_after(seconds, "a").await;
+    }
+    rig.clock.advance(Duration::from_secs(3600));
+    let _drain = rig.start_draining().await;
+    assert_eq!(rig.drained().await, ["a 0 ", "a 1 spilled"]);
+    assert_eq!(
+        rig.settled("t.s.e1").await.accepted_at,
+        Some(NOON + 601_000)
+    );
+}
+
+#[tokio::test]
+async fn the_next_event_waits_until_the_claim_is_accepted_and_keeps_its_own_identity() {
+    let (rig, _directory) = spilling();
+    for body in ["a", "b", "b"] {
+        rig.spill_after(1, body).await;
+    }
+    rig.gateway
+        .backend
+        .settles_fail
+        .store(true, Ordering::SeqCst);
+    let _drain = rig.start_draining().await;
+    until(|| !rig.messages().is_empty()).await;
+    assert!(
+        timeout(Duration::from_millis(100), rig.drained())
+            .await
+            .is_err()
+    );
+    assert_eq!(
+        (
+            rig.messages().len(),
+            rig.gateway.spill_status().unwrap().events
+        ),
+        (1, 3)
+    );
+    rig.gateway
+        .backend
+        .settles_fail
+        .store(false, Ordering::SeqCst);
+    assert_eq!(rig.drained().await, ["a 0 spilled", "b 0 same-id spilled"]);
+    assert!(matches!(rig.deliver("b").await, Outcome::Duplicate(_)));
+}
+
+#[tokio::test]
+async fn an_event_that_cannot_be_spilled_is_queued_unless_it_would_overtake_its_key() {
+    let (rig, directory) = spilling();
+    rig.spill_after(0, "a").await;
+    std::fs::rename(
+        directory.path().join("spill"),
+        directory.path().join("moved"),
+    )
+    .unwrap();
+    std::fs::write(directory.path().join("spill"), "not a directory").unwrap();
+    rig.down(false);
+    assert!(matches!(rig.deliver("a").await, Outcome::Unavailable));
+    rig.says(Ok(Verdict::Accept(Event {
+        id: Some("other".into()),
+        ordering_key: Some("other".into()),
+        ..Event::default()
+    })));
+    assert!(matches!(rig.deliver("b").await, Outcome::Accepted(_)));
+    assert_eq!(rig.messages().len(), 1);
+}
