@@ -17,7 +17,8 @@ async function handle({ effect, type, body }: ReturnType<typeof read>) {
 function read(message: Message) {
   const attribute = (name: string) => message.MessageAttributes![name].StringValue!;
   const context = JSON.parse(attribute("hookgate"));
-  if (context.v > 1) throw new Error("a newer gateway wrote this: upgrade the consumer");
+  if (context.v === 2) throw new Error("this is a large event, whose body is in the payload store: fetch it as consume.py does");
+  if (context.v > 2) throw new Error("a newer gateway wrote this: upgrade the consumer");
   const effect: string = context.effect ?? `${attribute("ce-source")}/${attribute("ce-id")}~${context.generation}`;
   const text = context.encoding === "empty" ? "" : message.Body!;
   return { effect, type: attribute("ce-type"), body: Buffer.from(text, context.encoding === "base64" ? "base64" : "utf8") };
