@@ -41,6 +41,9 @@ run $e2e single::api::fleet::a_thousand -- --ignored
 # Kill the single process, which runs gateway and worker, at the fail points of both.
 run CHAOS_SINGLE_SEEDS="${CHAOS_SINGLE_SEEDS:-30}" $e2e single::kills -- --nocapture
 
+# Stop the queue and the claim store for a minute, under load from a sender that never retries.
+run OUTAGE_SECONDS="${OUTAGE_SECONDS:-60}" $e2e payloads::outage -- --nocapture
+
 # Deliver payments that are queued up to five times each to PostgreSQL, with two workers that are killed at random.
 run CHAOS_PAYMENTS="${CHAOS_PAYMENTS:-10000}" $e2e worker::postgres::kills -- --nocapture
 

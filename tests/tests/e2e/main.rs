@@ -24,6 +24,7 @@ mod library;
 mod lines;
 mod neighbour;
 mod options;
+mod payloads;
 mod public;
 mod published;
 mod readme;

@@ -1,0 +1,77 @@
+//! Tests large events and the spill, which both use the payload store.
+
+#![allow(
+    clippy::unwrap_used,
+    reason = "a failure in a helper is a failure of the test"
+)]
+
+mod backends;
+mod bad_objects;
+mod check;
+mod cleanup;
+mod commands;
+mod consumers;
+mod events;
+mod failing_store;
+mod kept;
+mod kills;
+mod large;
+mod limits;
+mod outage;
+mod site;
+mod spill;
+
+use std::fs;
+
+use hookgate_tests::gateway::Gateway;
+
+use crate::world::{self, until};
+use events::{accept, event, github, large_event, small_event, status};
+use site::Site;
+
+// Settings that the tests combine. They use dotted keys, so that their order does not matter.
+
+const DIRECTORY: &str = "payloads.directory = 'payloads'";
+/// Makes a [`large_event`] too large for a message.
+const SMALL_QUEUE: &str = "queue.max_message = '32KiB'";
+const SPILL: &str = "tenants.acme.sources.events.overload = 'spill'";
+/// Lets one event through after each start.
+const RATE_LIMIT: &str = "limits.rate = '1/h'\nlimits.burst = 1";
+const LISTEN: &str = "queue.listen = { address = '@QUEUE@', access_keys.worker = 'env:ACCESS' }";
+/// Delivers all events to the site's application.
+const DELIVER: &str = "tenants.acme.destinations.app = { url = '@APPLICATION@', allow_private = true }\n\
+    tenants.acme.routes = [{ to = ['app'] }]\nworker.visibility = '3s'\nretry = { first = '10ms', most = '100ms' }";
+
+/// Waits until a metric has this value.
+async fn shows(gateway: &Gateway, metric: &str, value: i64) {
+    let holds = async || gateway.metric(metric).await.ok() == Some(value);
+    until(&format!("{metric} is {value}"), holds).await;
+}
+
+/// Waits until the embedded queue is empty.
+async fn dequeued(gateway: &Gateway) {
+    until("the queue is empty", async || {
+        gateway.events().await.unwrap().is_empty()
+    })
+    .await;
+}
+
+/// Returns the ids of the events in the embedded queue, in order.
+async fn queued(gateway: &Gateway) -> Vec<String> {
+    let messages = gateway.events().await.unwrap();
+    let ids = messages
+        .iter()
+        .map(|message| &message["attributes"]["ce-id"]);
+    ids.map(|id| id.as_str().unwrap().to_owned()).collect()
+}
+
+/// Groups event ids by ordering key, and keeps the order within each key.
+fn by_key(mut ids: Vec<String>) -> Vec<String> {
+    ids.sort_by_key(|id| id.chars().next());
+    ids
+}
+
+#[track_caller]
+fn assert_contains(text: &str, part: &str) {
+    assert!(text.contains(part), "no {part:?} in:\n{text}");
+}

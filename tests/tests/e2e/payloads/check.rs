@@ -1,0 +1,74 @@
+//! Tests the warnings and errors of `hookgate check` about the payload store.
+
+use hookgate_backends::s3::S3Server;
+
+use super::backends::{failing_s3, in_s3};
+use super::*;
+
+#[tokio::test]
+async fn a_provider_that_never_retries_gets_a_warning_unless_it_spills() {
+    let site = Site::new(&[]).await;
+    assert_contains(&site.run("check --offline").await, "never retries");
+    site.configure(&[DIRECTORY]);
+    let report = site.run("check --offline").await;
+    assert!(!report.contains("never retries"), "{report}");
+}
+
+#[tokio::test]
+async fn a_directory_in_memory_gets_a_warning() {
+    let memory = tempfile::tempdir_in("/dev/shm").unwrap();
+    let site = Site::new(&[&format!(
+        "payloads.directory = '{}'",
+        memory.path().display()
+    )])
+    .await;
+    assert_contains(&site.run("check").await, "does not outlive");
+}
+
+#[tokio::test]
+async fn invalid_settings_and_an_unusable_store_are_errors() {
+    let (_server, endpoint) = failing_s3().await;
+    for (settings, key) in [
+        (SPILL.to_owned(), "overload"),
+        (
+            format!("{DIRECTORY}\ntenants.acme.sources.events.max_body = '33MiB'"),
+            "max_body",
+        ),
+        (in_s3(&endpoint, "check"), "payload"),
+    ] {
+        let site = Site::new(&[&settings]).await;
+        let (succeeded, report) = site.try_run("check").await;
+        assert!(!succeeded, "{settings}: {report}");
+        assert_contains(&report, key);
+    }
+}
+
+#[tokio::test]
+async fn a_lifecycle_rule_that_is_missing_too_short_or_too_broad_gets_a_warning() {
+    // Lifecycle rules belong to the whole bucket, so this test does not share its server.
+    let server = S3Server::start().unwrap_or_else(|error| panic!("{error}"));
+    let site = Site::new(&[&in_s3(&server.endpoint(), "p"), LISTEN]).await;
+    assert_contains(&site.run("check").await, "lifecycle rule");
+    let rule = |prefix: &str, days: u32| {
+        format!(
+            "<Rule><ID>{prefix}</ID><Status>Enabled</Status><Filter><Prefix>{prefix}</Prefix></Filter>\
+             <Expiration><Days>{days}</Days></Expiration></Rule>"
+        )
+    };
+    for (rules, warns) in [
+        (rule("p/large/", 30), false),
+        (rule("p/large/", 14), true),
+        (rule("p/", 30), true),
+        (rule("p/large/", 30) + &rule("p/kept/", 90), true),
+        (rule("p/large/", 30) + &rule("p/spill/acme/", 90), true),
+    ] {
+        let body = format!("<LifecycleConfiguration>{rules}</LifecycleConfiguration>");
+        server.request("PUT", "?lifecycle=", &body).unwrap();
+        let report = site.run("check").await;
+        assert_eq!(
+            report.contains("lifecycle rule"),
+            warns,
+            "{rules}: {report}"
+        );
+    }
+}

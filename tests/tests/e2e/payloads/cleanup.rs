@@ -1,0 +1,71 @@
+//! Expired and orphaned objects are removed at start, and no others.
+
+use std::path::Path;
+use std::time::Duration;
+
+use super::kept::with_parked_event;
+use super::*;
+
+fn backdate(path: &Path, days: u64) {
+    let file = fs::File::open(path).unwrap();
+    let modified = file.metadata().unwrap().modified().unwrap();
+    file.set_modified(modified - Duration::from_hours(24 * days))
+        .unwrap();
+}
+
+fn create(path: &Path) {
+    fs::create_dir_all(path.parent().unwrap()).unwrap();
+    fs::write(path, "an orphan").unwrap();
+}
+
+#[tokio::test]
+async fn large_objects_and_temporary_files_are_removed_by_age() {
+    let site = Site::new(&[DIRECTORY, LISTEN]).await;
+    let object = |digit: &str| format!("large/acme/events/{}", digit.repeat(64));
+    // The queue and the dead-letter queue each keep a message for 14 days.
+    let ages = [
+        (object("0"), 40),
+        (object("1"), 27),
+        ("tmp/old".to_owned(), 1),
+        ("tmp/new".to_owned(), 0),
+    ];
+    let [expired, retained, abandoned, in_progress] = ages.map(|(name, days)| {
+        let path = site.path().join("payloads").join(name);
+        create(&path);
+        backdate(&path, days);
+        path
+    });
+    let gateway = site.serve().await;
+    until("the old files are removed", async || {
+        !expired.exists() && !abandoned.exists()
+    })
+    .await;
+    gateway.terminate().await.unwrap();
+    assert!(retained.exists() && in_progress.exists());
+}
+
+#[tokio::test]
+async fn only_old_unreferenced_copies_of_the_workers_own_store_are_removed() {
+    let (site, gateway) = with_parked_event().await;
+    gateway.kill().await.unwrap();
+    let referenced = site.objects("kept").remove(0);
+    backdate(&referenced, 400);
+    let name = referenced.file_name().unwrap().to_str().unwrap();
+    let parts: Vec<_> = name.split('.').collect();
+    let earlier = |hours: u64| {
+        let created = parts[1].parse::<u64>().unwrap() - hours * 3_600_000;
+        format!("{}.{created}.{}", parts[0], parts[2])
+    };
+    let old = referenced.with_file_name(earlier(48));
+    let recent = referenced.with_file_name(earlier(1));
+    let foreign = site.path().join("payloads/kept/another").join(earlier(48));
+    for path in [&old, &recent, &foreign] {
+        create(path);
+    }
+    let gateway = site.serve().await;
+    until("the orphan is removed", async || !old.exists()).await;
+    gateway.terminate().await.unwrap();
+    for path in [&referenced, &recent, &foreign] {
+        assert!(path.exists(), "{}", path.display());
+    }
+}

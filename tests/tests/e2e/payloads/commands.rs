@@ -1,0 +1,61 @@
+//! The history, `listen` and `backup` work with the real body of a large event.
+
+use std::process::Stdio;
+
+use super::kept::with_parked_event;
+use super::*;
+
+#[tokio::test]
+async fn the_history_exports_and_replays_a_body_whose_object_has_expired() {
+    let site = Site::new(&[DIRECTORY, SMALL_QUEUE, DELIVER, "history = {}"]).await;
+    let (gateway, request) = (site.serve().await, event("a1", &vec![0xff; 50_000]));
+    accept(&gateway, &request).await;
+    site.receives(&request, 1).await;
+    site.prints("history search --state delivered --json", "\"a1\"")
+        .await;
+    let encoded = data_encoding::BASE64.encode(&request.body);
+    site.prints("history export --tenant acme", &encoded).await;
+    site.expire_large_objects();
+    site.run("history replay --all").await;
+    site.receives(&request, 2).await;
+}
+
+#[tokio::test]
+async fn listen_forwards_the_real_body() {
+    let site = Site::new(&[DIRECTORY, SMALL_QUEUE]).await;
+    let gateway = site.serve().await;
+    accept(&gateway, &large_event("a1")).await;
+    let mut command = site.command(&format!("listen --after 0 --to {}", site.url()));
+    let _listen = command.stdout(Stdio::null()).spawn().unwrap();
+    site.receives(&large_event("a1"), 1).await;
+}
+
+#[tokio::test]
+async fn a_backup_restores_parked_queued_and_spilled_events() {
+    let (site, gateway) = with_parked_event().await;
+    site.expire_large_objects();
+    let gateway = site
+        .restart(gateway, &[DIRECTORY, SMALL_QUEUE, SPILL, RATE_LIMIT])
+        .await;
+    accept(&gateway, &large_event("b1")).await;
+    accept(&gateway, &large_event("b2")).await;
+    gateway.terminate().await.unwrap();
+    assert_eq!(site.objects("spill").len(), 1);
+    let settings = [DIRECTORY, SMALL_QUEUE, SPILL, DELIVER];
+    site.configure(&settings);
+    site.run("backup copy").await;
+
+    let restored = Site::new(&settings).await;
+    for store in ["data", "parking", "payloads"] {
+        fs::rename(
+            site.path().join("copy").join(store),
+            restored.path().join(store),
+        )
+        .unwrap();
+    }
+    let _gateway = restored.serve().await;
+    restored.run("parked replay --all").await;
+    for id in ["a1", "b1", "b2"] {
+        restored.receives(&large_event(id), 1).await;
+    }
+}

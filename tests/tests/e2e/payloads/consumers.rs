@@ -1,0 +1,78 @@
+//! Consumers with a plain AWS SDK get large events from the embedded queue's listener.
+
+use super::backends::{embedded_queue, output_of, python};
+use super::*;
+
+const EXAMPLE: &str = concat!(
+    env!("CARGO_MANIFEST_DIR"),
+    "/../docs/guides/consumers/consume.py"
+);
+
+/// Prints the object of the first message, and checks the requests that must fail. The argument is a spilled object.
+const GET_OBJECT: &str = r#"
+import json, os, sys
+import boto3, botocore.config
+
+def status(client, key):
+    try:
+        response = client.get_object(Bucket=bucket, Key=key)
+    except client.exceptions.ClientError as error:
+        response = error.response
+    return response["ResponseMetadata"]["HTTPStatusCode"]
+
+sqs, s3, spilled = boto3.client("sqs"), boto3.client("s3"), sys.argv[1]
+[message] = sqs.receive_message(QueueUrl=os.environ["QUEUE_URL"], MessageAttributeNames=["All"])["Messages"]
+_, pointer = json.loads(message["Body"])
+bucket, key = pointer["s3BucketName"], pointer["s3Key"]
+body = s3.get_object(Bucket=bucket, Key=key)["Body"].read()
+size = message["MessageAttributes"]["ExtendedPayloadSize"]
+assert (size["DataType"], size["StringValue"]) == ("Number", str(len(body))), size
+
+wrong_key = boto3.client("s3", aws_access_key_id="worker", aws_secret_access_key="another secret")
+unsigned = boto3.client("s3", config=botocore.config.Config(signature_version=botocore.UNSIGNED))
+statuses = [status(wrong_key, key), status(unsigned, key), status(s3, spilled), status(s3, key[:-64] + "0" * 64)]
+assert statuses == [403, 403, 403, 404], statuses
+for path in ["large/../" + spilled, "large/../../hookgate.toml"]:
+    assert status(s3, path) in (400, 403, 404), path
+sys.stdout.buffer.write(body)
+"#;
+
+#[tokio::test]
+async fn get_object_serves_only_large_objects_and_only_with_the_access_key() {
+    let site = Site::new(&[DIRECTORY, SMALL_QUEUE, LISTEN, SPILL, RATE_LIMIT]).await;
+    let gateway = site.serve().await;
+    accept(&gateway, &large_event("a1")).await;
+    accept(&gateway, &small_event("a2")).await;
+    let spilled = site.objects("spill").remove(0);
+    let key = spilled.strip_prefix(site.path().join("payloads")).unwrap();
+    let mut client = python(&embedded_queue(&gateway));
+    let body = output_of(client.args(["-c", GET_OBJECT]).arg(key)).await;
+    assert_eq!(large_event("a1").body, body);
+}
+
+#[tokio::test]
+async fn the_example_consumer_in_python_fetches_text_and_binary_bodies() {
+    let site = Site::new(&[DIRECTORY, SMALL_QUEUE, LISTEN]).await;
+    let gateway = site.serve().await;
+    let sent = [large_event("a1"), event("a2", &b"a\xffz".repeat(20_000))];
+    for request in &sent {
+        accept(&gateway, request).await;
+    }
+    let output = site.path().join("output");
+    let mut command = python(&embedded_queue(&gateway));
+    command
+        .arg(EXAMPLE)
+        .stdout(fs::File::create(&output).unwrap());
+    let _consumer = command.spawn().unwrap();
+    dequeued(&gateway).await;
+    let printed = fs::read_to_string(output).unwrap();
+    assert_eq!(printed.lines().count(), sent.len());
+    for (line, request) in printed.lines().zip(sent) {
+        let end = format!(
+            " {} {}",
+            request.body.len(),
+            String::from_utf8_lossy(&request.body)
+        );
+        assert!(line.ends_with(&end), "{line:.200}");
+    }
+}

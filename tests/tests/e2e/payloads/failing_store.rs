@@ -1,0 +1,72 @@
+//! Tests a payload store that is full, failing or unreachable.
+
+use super::backends::{failing_s3, in_s3, shared_s3};
+use super::*;
+use crate::tmpfs::Tmpfs;
+
+fn closed_endpoint() -> String {
+    format!("http://127.0.0.1:{}", world::port())
+}
+
+#[tokio::test]
+async fn an_unreachable_store_gives_503_and_the_retry_is_no_duplicate() {
+    let site = Site::new(&[&in_s3(&closed_endpoint(), "retry"), SMALL_QUEUE]).await;
+    let gateway = site.serve().await;
+    assert_eq!(status(&gateway, &large_event("a1")).await, Some(503));
+    assert!(
+        gateway
+            .metric("hookgate_payload_errors_total")
+            .await
+            .unwrap()
+            > 0
+    );
+    accept(&gateway, &small_event("b1")).await;
+
+    let gateway = site.restart(gateway, &[DIRECTORY, SMALL_QUEUE]).await;
+    accept(&gateway, &large_event("a1")).await;
+    assert_eq!(queued(&gateway).await, ["b1", "a1"]);
+}
+
+#[tokio::test]
+async fn an_event_that_cannot_be_spilled_gets_503() {
+    let (_server, endpoint) = failing_s3().await;
+    let site = Site::new(&[&in_s3(&endpoint, "failing"), SPILL, RATE_LIMIT]).await;
+    let gateway = site.serve().await;
+    accept(&gateway, &small_event("a1")).await;
+    assert_eq!(status(&gateway, &small_event("a2")).await, Some(503));
+    shows(&gateway, "hookgate_spill_rejected_total", 1).await;
+}
+
+#[tokio::test]
+async fn a_full_directory_gives_503_until_it_has_room() {
+    let site = Site::new(&[DIRECTORY, SMALL_QUEUE, SPILL, DELIVER]).await;
+    let Some(disk) = Tmpfs::mount(site.path().join("payloads"), 32).await else {
+        return eprintln!("a full disk is not tested, since mounting is not permitted");
+    };
+    let (gateway, request) = (site.serve().await, large_event("a1"));
+    assert_eq!(status(&gateway, &request).await, Some(503));
+    assert!(site.objects("large").is_empty());
+    site.holds("tmp", 0).await;
+    assert!(disk.grow().await);
+    accept(&gateway, &request).await;
+    site.receives(&request, 1).await;
+}
+
+#[tokio::test]
+async fn the_worker_waits_for_an_unreachable_store_instead_of_parking() {
+    let reachable = in_s3(&shared_s3(), "waiting");
+    let site = Site::new(&[&reachable, SMALL_QUEUE]).await;
+    let gateway = site.serve().await;
+    accept(&gateway, &large_event("a1")).await;
+
+    let closed = in_s3(&closed_endpoint(), "waiting");
+    let gateway = site.restart(gateway, &[&closed, DELIVER]).await;
+    until("the worker fails repeatedly", async || {
+        let errors = gateway.metric("hookgate_worker_payload_errors_total").await;
+        errors.is_ok_and(|errors| errors >= 2)
+    })
+    .await;
+    assert_contains(&site.run("parked list").await, "0 keys");
+    let _gateway = site.restart(gateway, &[&reachable, DELIVER]).await;
+    site.receives(&large_event("a1"), 1).await;
+}

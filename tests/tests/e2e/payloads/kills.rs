@@ -1,0 +1,88 @@
+//! Kills the process at each fail point of the payload store, on the embedded backends.
+
+use super::events::send_until_killed;
+use super::kept::with_parked_event;
+use super::spill::with_spilled;
+use super::*;
+
+#[tokio::test]
+async fn a_kill_during_an_upload_leaves_no_claim_and_no_partial_object() {
+    for place in ["before-rename", "after-upload"] {
+        let site = Site::new(&[DIRECTORY, SMALL_QUEUE]).await;
+        let doomed = site.serve_with(&format!("{place}=2*off->return")).await;
+        let (mut ids, unanswered) = send_until_killed(doomed, 'a', large_event).await;
+        site.configure(&[DIRECTORY, SMALL_QUEUE, DELIVER]);
+        let gateway = site.serve().await;
+        accept(&gateway, &large_event(&unanswered)).await;
+        ids.push(unanswered);
+        for id in &ids {
+            site.receives(&large_event(id), 1).await;
+        }
+        assert_eq!(site.objects("large").len(), ids.len(), "{place}");
+    }
+}
+
+#[tokio::test]
+async fn a_kill_while_spilling_loses_no_accepted_event() {
+    for (place, is_written) in [
+        ("before-spill", false),
+        ("before-rename", false),
+        ("after-spill", true),
+    ] {
+        let site = Site::new(&[DIRECTORY, SPILL, RATE_LIMIT]).await;
+        let doomed = site.serve_with(&format!("{place}=2*off->return")).await;
+        let (mut ids, unanswered) = send_until_killed(doomed, 'a', small_event).await;
+        ids.extend(is_written.then_some(unanswered));
+        site.configure(&[DIRECTORY, SPILL]);
+        let gateway = site.serve().await;
+        site.holds("spill", 0).await;
+        assert_eq!(queued(&gateway).await, ids, "{place}");
+    }
+}
+
+#[tokio::test]
+async fn a_kill_while_draining_neither_loses_nor_repeats_an_event() {
+    let (site, gateway) = with_spilled(DIRECTORY, &["a1", "a2"]).await;
+    gateway.kill().await.unwrap();
+    site.configure(&[DIRECTORY, SPILL]);
+    for place in ["before-unspill", "after-unspill"] {
+        site.killed_at(place).await;
+        assert_eq!(site.objects("spill").len(), 2, "{place}");
+    }
+    let gateway = site.serve().await;
+    site.holds("spill", 0).await;
+    assert_eq!(queued(&gateway).await, ["a0", "a1", "a2"]);
+}
+
+#[tokio::test]
+async fn a_kill_between_the_copy_and_its_record_leaves_the_event_in_the_queue() {
+    let site = Site::new(&[DIRECTORY, SMALL_QUEUE]).await;
+    let gateway = site.serve().await;
+    accept(&gateway, &large_event("a1")).await;
+    gateway.kill().await.unwrap();
+    site.configure(&[DIRECTORY, DELIVER]);
+    site.respond_with(422);
+    site.killed_at("after-keep").await;
+    assert_eq!(site.objects("kept").len(), 1);
+    site.respond_with(200);
+    let _gateway = site.serve().await;
+    site.receives(&large_event("a1"), 2).await;
+}
+
+#[tokio::test]
+async fn a_kill_before_a_copy_is_deleted_does_not_repeat_the_event() {
+    let (site, gateway) = with_parked_event().await;
+    gateway.terminate().await.unwrap();
+    let mut doomed = site.serve_with("before-unkeep=return").await;
+    // The command fails if the gateway is killed while the command waits for the result.
+    site.try_run("parked replay --all").await;
+    let ended = tokio::time::timeout(world::DEADLINE, doomed.ended()).await;
+    assert!(!ended.unwrap().unwrap().success());
+    assert_eq!(site.objects("kept").len(), 1);
+
+    let gateway = site.serve().await;
+    accept(&gateway, &small_event("a2")).await;
+    site.receives(&small_event("a2"), 1).await;
+    site.receives(&large_event("a1"), 2).await;
+    assert_eq!(site.application.requests().len(), 3);
+}

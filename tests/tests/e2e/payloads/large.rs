@@ -1,0 +1,84 @@
+//! Large events reach the application byte for byte.
+
+use hookgate_tests::worker::Worker;
+
+use super::backends::{in_s3, in_sqs, output_of, python, shared_s3};
+use super::site::ENVIRONMENT;
+use super::*;
+use crate::remote::site::stand_in;
+
+const GITHUB_MAXIMUM: usize = 25_000_000;
+
+/// Prints the body of the first message, and leaves the message in the queue.
+const EXTENDED_CLIENT: &str = r#"
+import os, sys
+import boto3, sqs_extended_client
+
+sqs = boto3.client("sqs")
+[message] = sqs.receive_message(QueueUrl=os.environ["QUEUE_URL"], WaitTimeSeconds=20, VisibilityTimeout=1)["Messages"]
+sys.stdout.buffer.write(message["Body"].encode())
+"#;
+
+#[tokio::test]
+async fn a_25_mb_delivery_arrives_unchanged_on_the_embedded_backends() {
+    let site = Site::new(&[DIRECTORY, DELIVER]).await;
+    let (gateway, request) = (site.serve().await, github("a1", GITHUB_MAXIMUM));
+    accept(&gateway, &request).await;
+    site.receives(&request, 1).await;
+    shows(&gateway, "hookgate_large_events_total", 1).await;
+    assert_eq!(site.objects("large/acme/github").len(), 1);
+}
+
+#[tokio::test]
+async fn a_25_mb_delivery_on_sqs_and_s3_reaches_the_extended_client_and_the_application() {
+    let (sqs, queue) = in_sqs(stand_in(), "large").await;
+    let s3 = in_s3(&shared_s3(), "maximum");
+    let site = Site::new(&[&sqs, &s3]).await;
+    let (gateway, request) = (site.serve().await, github("a1", GITHUB_MAXIMUM));
+    accept(&gateway, &request).await;
+
+    let mut client = python(&queue);
+    client.env("AWS_ENDPOINT_URL_S3", shared_s3());
+    let body = output_of(client.args(["-c", EXTENDED_CLIENT])).await;
+    let is_unchanged = request.body == body;
+    assert!(is_unchanged, "the client read {} bytes", body.len());
+
+    let _gateway = site.restart(gateway, &[&sqs, &s3, DELIVER]).await;
+    site.receives(&request, 1).await;
+}
+
+#[tokio::test]
+async fn binary_bodies_arrive_unchanged() {
+    let site = Site::new(&[DIRECTORY, SMALL_QUEUE, DELIVER]).await;
+    let gateway = site.serve().await;
+    // The first body exceeds the queue's limit only because it is encoded in base64.
+    for (id, length) in [("a1", 26_000), ("a2", 100_001)] {
+        let body: Vec<u8> = (0..=u8::MAX).cycle().take(length).collect();
+        let request = event(id, &body);
+        accept(&gateway, &request).await;
+        site.receives(&request, 1).await;
+    }
+    assert_eq!(site.objects("large").len(), 2);
+}
+
+#[tokio::test]
+async fn a_separate_worker_delivers_large_and_small_events_once_and_in_order() {
+    let site = Site::new(&[DIRECTORY, SMALL_QUEUE, LISTEN]).await;
+    let gateway = site.serve().await;
+    let sent = [large_event("a1"), small_event("a2"), large_event("a3")];
+    for request in &sent {
+        accept(&gateway, request).await;
+    }
+    assert_eq!(status(&gateway, &sent[0]).await, Some(200));
+    let _worker = Worker::start_with(site.path(), &["--to", &site.url()], &ENVIRONMENT)
+        .await
+        .unwrap();
+    site.receives(&sent[2], 1).await;
+    dequeued(&gateway).await;
+    let received = site.application.requests().into_iter();
+    assert!(
+        received
+            .map(|request| request.body)
+            .eq(sent.map(|request| request.body))
+    );
+}

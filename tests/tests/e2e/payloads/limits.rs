@@ -1,0 +1,57 @@
+//! Tests the limits on the size of a body and on the gateway's memory.
+
+use std::pin::pin;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use hookgate_tests::raw;
+
+use super::*;
+
+const MIB: usize = 1 << 20;
+
+#[tokio::test]
+async fn each_source_has_its_own_max_body() {
+    let site = Site::new(&[DIRECTORY, "tenants.acme.sources.events.max_body = '2MiB'"]).await;
+    let gateway = site.serve().await;
+    accept(&gateway, &event("a1", &vec![b'x'; 2 * MIB])).await;
+    accept(&gateway, &github("a2", 2 * MIB + 1)).await;
+    for (source, length) in [("events", 2 * MIB + 1), ("github", 25 * MIB + 1)] {
+        let head = format!(
+            "POST /in/acme/{source} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\
+             Expect: 100-continue\r\nContent-Length: {length}\r\n\r\n"
+        );
+        let answer = raw::exchange(gateway.ingress, head.as_bytes()).await;
+        assert_eq!(answer.unwrap().status, 413, "{source}");
+    }
+}
+
+#[tokio::test]
+async fn without_a_payload_store_an_event_too_large_for_the_queue_gets_413() {
+    let site = Site::new(&[SMALL_QUEUE]).await;
+    let gateway = site.serve().await;
+    assert_eq!(status(&gateway, &large_event("a1")).await, Some(413));
+}
+
+#[tokio::test]
+async fn a_burst_of_twice_the_memory_budget_is_accepted_within_the_budget() {
+    let site = Site::new(&[DIRECTORY, "server.memory_budget = '32MiB'"]).await;
+    let gateway = site.serve().await;
+    accept(&gateway, &github("warm-up", 2 * MIB)).await;
+    let mut requests: Vec<_> = (0..32).map(|n| github(&format!("a{n}"), 2 * MIB)).collect();
+    requests.push(github("small", 1000));
+    let before = gateway.memory().unwrap();
+    let mut peak = before;
+    let mut burst = pin!(join_all(
+        requests.iter().map(|request| accept(&gateway, request))
+    ));
+    while tokio::time::timeout(Duration::from_millis(10), &mut burst)
+        .await
+        .is_err()
+    {
+        peak = peak.max(gateway.memory().unwrap());
+    }
+    assert!(peak - before < 32 * MIB, "from {before} to {peak} bytes");
+    site.holds("spill", 0).await;
+    assert_eq!(queued(&gateway).await.len(), 34);
+}

@@ -1,0 +1,137 @@
+//! Suspends the queue and the claim store under load from senders that never retry.
+
+use std::time::{Duration, Instant};
+
+use futures_util::future::join_all;
+use hookgate_backends::aws::Aws;
+use hookgate_backends::redis::Redis;
+use rustix::process::Signal;
+
+use super::backends::in_sqs;
+use super::events::send_until_killed;
+use super::*;
+use crate::consume::client::Consumer;
+
+/// A private queue and claim store, and the site whose payload directory all gateways share.
+struct Deployment {
+    aws: Aws,
+    redis: Redis,
+    queue: Consumer,
+    site: Site,
+    settings: String,
+}
+
+impl Deployment {
+    async fn start() -> Self {
+        let (aws, redis) = (Aws::start().unwrap(), Redis::start(&[]).unwrap());
+        let (sqs, queue) = in_sqs(&aws, "events").await;
+        let site = Site::new(&[]).await;
+        let settings = format!(
+            "{sqs}\n{SPILL}\nstore = {{ kind = 'redis', redis.nodes = ['{}'] }}\npayloads.directory = '{}/payloads'",
+            redis.url(),
+            site.path().display()
+        );
+        site.configure(&[&settings]);
+        Self {
+            aws,
+            redis,
+            queue,
+            site,
+            settings,
+        }
+    }
+
+    /// Starts a gateway on new ports.
+    async fn serve(&self, failpoints: &str) -> Gateway {
+        self.site.configure(&[&self.settings]);
+        self.site.serve_with(failpoints).await
+    }
+
+    fn signal(&self, signal: Signal) {
+        self.aws.process().signal(signal).unwrap();
+        self.redis.signal(signal).unwrap();
+    }
+
+    /// Waits for the spill to drain. The queue must then hold each of these events once, in order within its key.
+    async fn drains(&self, expected: &[String]) {
+        self.site.holds("spill", 0).await;
+        assert_eq!(by_key(self.queue.drain().await), expected);
+        world::tell_tally([expected.len(), 0, 0]);
+    }
+}
+
+/// Sends up to five events of one key per second for `duration`, and at least five in all. Returns their ids.
+async fn send_for(gateway: &Gateway, key: char, duration: Duration) -> Vec<String> {
+    let (began, mut ids) = (Instant::now(), Vec::new());
+    let mut pace = tokio::time::interval(Duration::from_millis(200));
+    while ids.len() < 5 || began.elapsed() < duration {
+        pace.tick().await;
+        let id = format!("{key}{}", ids.len());
+        accept(gateway, &small_event(&id)).await;
+        ids.push(id);
+    }
+    ids
+}
+
+#[tokio::test]
+async fn every_event_of_an_outage_is_accepted_and_two_gateways_drain_it_once() {
+    let seconds = std::env::var("OUTAGE_SECONDS").map_or(4, |seconds| seconds.parse().unwrap());
+    let deployment = Deployment::start().await;
+    let (first, second) = (deployment.serve("").await, deployment.serve("").await);
+    deployment.signal(Signal::STOP);
+    let senders = [(&first, 'a'), (&first, 'b'), (&second, 'c'), (&second, 'd')];
+    let load = senders.map(|(gateway, key)| send_for(gateway, key, Duration::from_secs(seconds)));
+    let mut sent = join_all(load).await.concat();
+    accept(&second, &small_event("a1")).await;
+    // Both gateways know every spilled event, including the duplicate, before either can drain one.
+    for gateway in [&first, &second] {
+        shows(
+            gateway,
+            "hookgate_spill_events",
+            i64::try_from(sent.len() + 1).unwrap(),
+        )
+        .await;
+    }
+    deployment.signal(Signal::CONT);
+    accept(&second, &small_event("d-last")).await;
+    sent.push("d-last".to_owned());
+    deployment.drains(&sent).await;
+}
+
+#[tokio::test]
+async fn kills_during_and_after_an_outage_lose_no_accepted_event() {
+    let deployment = Deployment::start().await;
+    let mut senders = Vec::new();
+    for (key, place) in [
+        ('a', "before-spill"),
+        ('b', "before-rename"),
+        ('c', "after-spill"),
+    ] {
+        let doomed = deployment.serve(&format!("{place}=4*off->return")).await;
+        senders.push(async move {
+            let (mut ids, unanswered) = send_until_killed(doomed, key, small_event).await;
+            ids.extend((place == "after-spill").then_some(unanswered));
+            ids
+        });
+    }
+    deployment.signal(Signal::STOP);
+    let written = join_all(senders).await.concat();
+    deployment.signal(Signal::CONT);
+    for place in ["before-unspill", "after-unspill"] {
+        deployment.site.killed_at(place).await;
+    }
+    let _gateway = deployment.serve("").await;
+    deployment.drains(&written).await;
+}
+
+#[tokio::test]
+async fn a_gateway_that_starts_during_an_outage_is_ready_and_spills() {
+    let deployment = Deployment::start().await;
+    deployment.signal(Signal::STOP);
+    let gateway = deployment.serve("").await;
+    let readiness = hookgate::http::client::get(gateway.admin, "/readyz").await;
+    assert_eq!(readiness.unwrap().0, 200);
+    let sent = send_for(&gateway, 'a', Duration::ZERO).await;
+    deployment.signal(Signal::CONT);
+    deployment.drains(&sent).await;
+}

@@ -1,0 +1,209 @@
+//! A gateway's directory and its mock application.
+
+use std::fs;
+use std::os::unix::process::ExitStatusExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU16, Ordering};
+
+use hookgate_backends::s3::S3Server;
+use hookgate_tests::gateway::{self, Gateway};
+use hookgate_tests::http_server::MockServer;
+use hookgate_tests::provider::Signed;
+use hookgate_tests::wait::PATIENCE;
+use tempfile::TempDir;
+use tokio::process::Command;
+use tokio::time::timeout;
+
+use crate::world::{self, PLUGIN_CACHE, until, until_within};
+
+pub const SECRET: &str = "a secret of the provider";
+
+pub const ENVIRONMENT: [(&str, &str); 7] = [
+    ("SECRET", SECRET),
+    ("ACCESS", S3Server::SECRET_KEY),
+    ("AWS_ACCESS_KEY_ID", S3Server::ACCESS_KEY),
+    ("AWS_SECRET_ACCESS_KEY", S3Server::SECRET_KEY),
+    ("AWS_REGION", "eu-central-1"),
+    ("AWS_DEFAULT_REGION", "eu-central-1"),
+    ("AWS_EC2_METADATA_DISABLED", "true"),
+];
+
+const BASE: &str = "server.listen = '127.0.0.1:0'
+server.drain_delay = '0s'
+plugins.directory = 'plugins'
+plugins.watch = '0s'
+queue.pressure.poll = '200ms'
+tenants.acme.sources.github = { plugin = 'github', secrets.secret = ['env:SECRET'] }
+tenants.acme.sources.events.plugin = 'hmac'
+tenants.acme.sources.events.secrets.secret = ['env:SECRET']
+tenants.acme.sources.events.options = { header = 'X-Proof', id = 'header:X-Id', ordering_key = 'header:X-Key' }
+";
+
+/// A configuration with the sources `acme/github` and `acme/events`.
+pub struct Site {
+    directory: TempDir,
+    pub application: MockServer,
+    response: Arc<AtomicU16>,
+}
+
+impl Site {
+    pub async fn new(settings: &[&str]) -> Self {
+        let response = Arc::new(AtomicU16::new(200));
+        let shared = Arc::clone(&response);
+        let application =
+            MockServer::start(move |_| Some((shared.load(Ordering::SeqCst), String::new())));
+        let site = Self {
+            directory: world::directory(),
+            application: application.await.unwrap(),
+            response,
+        };
+        world::configure(site.path(), "").unwrap();
+        site.configure(settings);
+        site
+    }
+
+    /// Replaces the settings for the next start. The listeners get new ports.
+    pub fn configure(&self, settings: &[&str]) {
+        let [admin, queue] = [world::port(), world::port()].map(|port| format!("127.0.0.1:{port}"));
+        let settings = settings
+            .join("\n")
+            .replace("@QUEUE@", &queue)
+            .replace("@APPLICATION@", &self.url());
+        let config = format!(
+            "{BASE}admin.listen = '{admin}'\nplugins.cache = '{PLUGIN_CACHE}'\n{settings}\n"
+        );
+        fs::write(self.path().join("hookgate.toml"), config).unwrap();
+    }
+
+    pub fn path(&self) -> &Path {
+        self.directory.path()
+    }
+
+    /// Returns the application's URL.
+    pub fn url(&self) -> String {
+        format!("http://{}/", self.application.address)
+    }
+
+    /// Sets the status of the application's responses.
+    pub fn respond_with(&self, status: u16) {
+        self.response.store(status, Ordering::SeqCst);
+    }
+
+    pub async fn serve(&self) -> Gateway {
+        self.serve_with("").await
+    }
+
+    pub async fn serve_with(&self, failpoints: &str) -> Gateway {
+        let mut command = self.command("serve");
+        command.env("FAILPOINTS", failpoints);
+        let started = Box::pin(Gateway::spawn(command, self.path())).await;
+        started.unwrap_or_else(|error| panic!("{error}"))
+    }
+
+    /// Kills a gateway and starts another with these settings.
+    pub async fn restart(&self, gateway: Gateway, settings: &[&str]) -> Gateway {
+        gateway.kill().await.unwrap();
+        self.configure(settings);
+        self.serve().await
+    }
+
+    /// Runs a gateway until it is killed at a fail point, which may happen before it is ready.
+    pub async fn killed_at(&self, place: &str) {
+        let mut command = self.command("serve");
+        command.env("FAILPOINTS", format!("{place}=return"));
+        let output = timeout(PATIENCE, command.output())
+            .await
+            .expect(place)
+            .unwrap();
+        assert_eq!(output.status.signal(), Some(9), "{place}: {output:?}");
+    }
+
+    pub fn command(&self, arguments: &str) -> Command {
+        let mut command = gateway::command(self.path());
+        command.args(arguments.split(' ')).envs(ENVIRONMENT);
+        command
+    }
+
+    /// Runs a `hookgate` command. Returns whether it succeeded, and all that it printed.
+    pub async fn try_run(&self, arguments: &str) -> (bool, String) {
+        let mut command = self.command(arguments);
+        let output = timeout(PATIENCE, command.output())
+            .await
+            .expect(arguments)
+            .unwrap();
+        let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        (output.status.success(), text)
+    }
+
+    /// Runs a command that must succeed.
+    pub async fn run(&self, arguments: &str) -> String {
+        let (succeeded, text) = self.try_run(arguments).await;
+        assert!(succeeded, "{arguments}: {text}");
+        text
+    }
+
+    /// Repeats a command until its output contains `part`.
+    pub async fn prints(&self, arguments: &str, part: &str) {
+        let what = format!("`{arguments}` prints {part:.80}");
+        until(&what, async || {
+            self.try_run(arguments).await.1.contains(part)
+        })
+        .await;
+    }
+
+    /// Waits until the application has received exactly this event's body at least `times` times.
+    pub async fn receives(&self, event: &Signed, times: usize) {
+        until_within(PATIENCE, "the application receives the body", async || {
+            let requests = self.application.requests();
+            requests
+                .iter()
+                .filter(|request| request.body == event.body)
+                .count()
+                >= times
+        })
+        .await;
+    }
+
+    /// Returns the files in an area of the payload directory, such as `large`, sorted by path.
+    pub fn objects(&self, area: &str) -> Vec<PathBuf> {
+        let mut files = Vec::new();
+        let mut pending = vec![self.path().join("payloads").join(area)];
+        while let Some(path) = pending.pop() {
+            if let Ok(entries) = fs::read_dir(&path) {
+                pending.extend(entries.flatten().map(|entry| entry.path()));
+            } else if path.is_file() {
+                files.push(path);
+            }
+        }
+        files.sort();
+        files
+    }
+
+    /// Waits until an area of the payload directory has `count` files.
+    pub async fn holds(&self, area: &str, count: usize) {
+        let what = format!("{area}/ has {count} objects");
+        until_within(PATIENCE, &what, async || self.objects(area).len() == count).await;
+    }
+
+    /// Removes the objects in `large/`, as their expiry would.
+    pub fn expire_large_objects(&self) {
+        let objects = self.objects("large");
+        assert!(!objects.is_empty());
+        for object in objects {
+            fs::remove_file(object).unwrap();
+        }
+    }
+}
+
+impl Drop for Site {
+    #[allow(clippy::print_stderr, reason = "the log of a test that fails")]
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            let log = fs::read_to_string(self.path().join("log")).unwrap_or_default();
+            let lines: Vec<_> = log.lines().collect();
+            let last = &lines[lines.len().saturating_sub(20)..];
+            eprintln!("the end of the log:\n{}", last.join("\n"));
+        }
+    }
+}
