@@ -1,5 +1,5 @@
 # A local trial. One Hookgate container receives webhooks and delivers the events to a destination that prints them. The
-# claims, the queue and the parked events are stored in the volume `data`.
+# claims, the queue, and the parked, large and spilled events are stored in the volume `data`.
 #
 #   docker compose --file infra/image/compose.yaml up --build --remove-orphans
 #   docker compose --file infra/image/compose.yaml exec hookgate /hookgate send acme/github --config env:HOOKGATE_CONFIG
@@ -28,6 +28,9 @@ services:
 
         [parking]
         path = "/var/lib/hookgate/parking"
+
+        [payloads]
+        directory = "/var/lib/hookgate/payloads"
 
         [tenants.acme.sources.github]
         plugin = "github"

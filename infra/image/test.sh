@@ -125,6 +125,8 @@ directory = \"/plugins\"
 path = \"/var/lib/hookgate\"
 [parking]
 path = \"/var/lib/hookgate/parking\"
+[payloads]
+directory = \"/var/lib/hookgate/payloads\"
 [tenants.acme.sources.github]
 plugin = \"github\"
 secrets.secret = [\"env:GITHUB_WEBHOOK_SECRET\"]
@@ -170,7 +172,8 @@ ok "a delivery is accepted; the gateway lists $(($(wc -l <"$work/said") - 1)) pr
 await '^got /acme/github$' "$work/received" "the event does not reach the application"
 run "$config" parked list --config env:HOOKGATE_CONFIG >"$work/said" 2>&1 || wrong "the parked events cannot be listed" "$work/said"
 [ -s "$work/data/hookgate.redb" ] && [ -s "$work/data/parking/parking.redb" ] || wrong "the queue or the parking store is not on the volume"
-ok "the same process delivers the event to the application, signed; the queue and the parking store are on the volume"
+[ -d "$work/data/payloads" ] || wrong "the payload store is not on the volume"
+ok "the same process delivers the event to the application, signed; the queue, the parking store and the payload store are on the volume"
 # With the default `store.path`, the gateway must fail to start, because that path is on the root filesystem.
 code=0
 run "$(grep -v '^path = ' <<<"$config")" serve --config env:HOOKGATE_CONFIG >"$work/said" 2>&1 || code=$?

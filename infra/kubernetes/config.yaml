@@ -38,6 +38,10 @@ data:
     [queue.sqs]
     url = "https://sqs.eu-central-1.amazonaws.com/123456789012/hookgate-events.fifo"
 
+    # Stores large events and spill. All pods share the store and it must outlive them, so do not use a directory.
+    [payloads]
+    url = "s3://acme-hookgate-payloads"
+
     [aws]
     region = "eu-central-1"
 
