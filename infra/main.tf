@@ -179,6 +179,7 @@ module "configuration" {
   pressure                      = var.pressure
   secret_refresh_seconds        = var.secret_refresh_seconds
   in_s3                         = local.in_s3
+  payloads                      = local.payloads
   history                       = local.history
   api                           = local.api_configuration
 
@@ -238,6 +239,7 @@ module "service" {
   secret_key_arns            = var.secret_key_arns
   task_statements            = concat(flatten(module.claims[*].gateway_statements), local.queue_statements.gateway_statements, module.fetched.gateway_statements, local.api_gateway_statements)
   history                    = local.history
+  payloads                   = local.payloads
   api                        = local.api_service
   drain_delay_seconds        = var.drain_delay_seconds
   stop_timeout_seconds       = var.stop_timeout_seconds
@@ -260,6 +262,7 @@ module "observability" {
   high_water           = var.pressure.high_water
   has_rate_limit       = module.configuration.has_rate_limit || local.has_api
   has_history          = var.history != null
+  has_payloads         = local.has_payloads
   has_api              = local.has_api
   table                = local.uses_redis ? null : module.claims[0].table
   cache_member_ids     = local.uses_redis ? module.cache[0].member_ids : []
@@ -303,6 +306,7 @@ module "worker" {
   databases            = var.worker.databases
   database_egress      = var.worker.database_egress
   history              = local.history
+  payloads             = local.payloads
   api                  = local.api_worker
   api_configuration    = local.api_worker_configuration
   relay                = var.worker.relay
@@ -322,17 +326,6 @@ module "worker" {
   alarm_actions        = var.alarm_actions
   thresholds           = var.worker.thresholds
   tags                 = var.tags
-}
-
-module "bucket" {
-  source = "./modules/bucket"
-  count  = var.claim_check_bucket == null ? 0 : 1
-
-  name              = var.claim_check_bucket.name
-  expire_days       = coalesce(var.claim_check_bucket.expire_days, ceil(module.configuration.claim_ttl_seconds / 86400))
-  claim_ttl_seconds = module.configuration.claim_ttl_seconds
-  kms_key_arn       = local.kms_key_arn
-  tags              = var.tags
 }
 
 module "firewall" {

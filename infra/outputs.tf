@@ -58,9 +58,14 @@ output "separate_queues" {
   value       = { for name, queue in module.separate_queue : name => { url = queue.url, arn = queue.arn, dead_letter_url = queue.dead_letter_url } }
 }
 
+output "payloads_url" {
+  description = "S3 URL of the payload store, or null if it is off."
+  value       = one(local.payloads[*].url)
+}
+
 output "consumer_policy" {
-  description = "IAM policy (JSON) with the permissions that a consumer needs on the shared queue and all separate queues."
-  value       = jsonencode({ Version = "2012-10-17", Statement = local.queue_statements.consumer_statements })
+  description = "IAM policy (JSON) with the permissions that a consumer needs on the shared queue and all separate queues, and to read large events."
+  value       = jsonencode({ Version = "2012-10-17", Statement = concat(local.queue_statements.consumer_statements, flatten(local.payloads[*].consumer_statements)) })
 }
 
 output "task_role_arn" {

@@ -69,6 +69,8 @@ variable "tenants" {
     repeat             = optional(string)
     in_flight          = optional(string)
     claim_outage       = optional(string)
+    overload           = optional(string)
+    max_body           = optional(string)
     redelivery         = optional(string)
     redelivery_after   = optional(string)
     claim_ttl          = optional(string)
@@ -84,9 +86,10 @@ variable "tenants" {
 variable "limits" {
   description = "Default limits of each tenant, for the `[limits]` section (see docs/guides/limits.md). `rate` is a number of new events per second, or a string such as `600/m`. `rate` and `burst` apply to each gateway task separately."
   type = object({
-    rate     = optional(string)
-    burst    = optional(number)
-    max_body = optional(string)
+    rate      = optional(string)
+    burst     = optional(number)
+    max_body  = optional(string)
+    max_spill = optional(string)
   })
   default = {}
 }
@@ -94,9 +97,10 @@ variable "limits" {
 variable "tenant_limits" {
   description = "Overrides of `limits`, keyed by tenant name. A tenant's `rate` also replaces the default `burst`, and `rate = 0` means no limit."
   type = map(object({
-    rate     = optional(string)
-    burst    = optional(number)
-    max_body = optional(string)
+    rate      = optional(string)
+    burst     = optional(number)
+    max_body  = optional(string)
+    max_spill = optional(string)
   }))
   default = {}
 }
@@ -432,6 +436,7 @@ variable "thresholds" {
     p99_seconds            = optional(number, 2)
     mean_step_seconds      = optional(number, 0.25)
     cache_memory_percent   = optional(number, 70)
+    spill_oldest_seconds   = optional(number, 300)
   })
   default = {}
 }
@@ -608,8 +613,28 @@ variable "api" {
   }
 }
 
+variable "payloads" {
+  description = "Turns on large events and spill, and creates the S3 `bucket` that stores them (see docs/operations/aws.md). Both images must support `[payloads]`. Large bodies expire after `expire_days`, which defaults to the claim TTL. With `enabled = false`, the bucket and its objects are kept but not used. Default: no payload store."
+  type = object({
+    bucket      = string
+    expire_days = optional(number)
+    enabled     = optional(bool, true)
+  })
+  default = null
+
+  validation {
+    condition     = var.payloads == null || can(regex("^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$", var.payloads.bucket))
+    error_message = "payloads.bucket is not a valid bucket name.\nhint: use 3 to 63 lower-case letters, digits, dots and hyphens, without `s3://` or a prefix."
+  }
+
+  validation {
+    condition     = var.payloads == null || var.claim_check_bucket == null
+    error_message = "`payloads` replaces `claim_check_bucket`, but both are set.\nhint: remove claim_check_bucket. To keep its bucket, use the same name in payloads.bucket."
+  }
+}
+
 variable "claim_check_bucket" {
-  description = "S3 bucket for bodies that are too large for a queue message. The gateway does not use it yet. `expire_days` defaults to the claim TTL."
+  description = "Creates an S3 bucket that Hookgate does not use, in which all objects expire after `expire_days` (default: the claim TTL). To use the bucket, replace this variable with `payloads`."
   type = object({
     name        = string
     expire_days = optional(number)

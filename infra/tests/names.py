@@ -77,7 +77,7 @@ if len(sys.argv) > 1:
 
 # The labels that metrics are added up by.
 def kept_by(module, known):
-    declared = "".join(re.findall(r"  (?:relay_|history_|api_)?metrics = \{\n(.*?)\n  \}\n", text(f"infra/modules/{module}/collector.tf"), re.S))
+    declared = "".join(re.findall(r"  (?:relay_|history_|api_|payload_)?metrics = \{\n(.*?)\n  \}\n", text(f"infra/modules/{module}/collector.tf"), re.S))
     for label, names in re.findall(r'"(\w*)"\s*= \[(.*?)\]', declared, re.S):
         for name in re.findall(r'"(hookgate_\w+)"', names):
             if label and label not in known.get(name, set()):

@@ -111,6 +111,8 @@ for example in ["minimal", "redis", "complete"]:
 plan = Plan("complete", old_main=True, old_state=True)
 plan.says("high_water is 500000, but SQS FIFO looks .* first 120000 only.*hint: use at most 120000")
 assert plan.deleted() == [], plan.deleted()
+lifecycle = plan.change("module.hookgate.module.bucket[0].aws_s3_bucket_lifecycle_configuration.this")
+assert lifecycle["after"]["rule"] == lifecycle["before"]["rule"], lifecycle
 print("the complete example as 0.1.0 had it keeps everything, and is warned of its high_water")
 
 # TLS between load balancer and gateways is another protocol, which a target group cannot change.

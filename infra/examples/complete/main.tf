@@ -1,5 +1,5 @@
 # A full deployment: an application load balancer with a rate limit, two tenants, a secret that is being rotated, alarms
-# that notify an SNS topic, longer retention, a worker with two destinations, and a bucket for large bodies.
+# that notify an SNS topic, longer retention, a worker with two destinations, and large events and spill.
 
 module "hookgate" {
   source = "../.."
@@ -32,9 +32,12 @@ module "hookgate" {
   drain_delay_seconds  = 20
   stop_timeout_seconds = 120
 
-  alarm_actions      = [var.alarm_topic_arn]
-  thresholds         = { oldest_message_seconds = 300 }
-  claim_check_bucket = { name = var.claim_check_bucket }
+  alarm_actions = [var.alarm_topic_arn]
+  thresholds    = { oldest_message_seconds = 300 }
+
+  # GitHub never retries, so with a payload store, its source spills by default. It also accepts bodies of up to 25 MiB.
+  payloads = { bucket = var.claim_check_bucket }
+  limits   = { max_spill = "4GiB" }
 
   secrets = {
     GITHUB_WEBHOOK_SECRET     = "As in the webhook's settings at GitHub"
@@ -58,7 +61,7 @@ module "hookgate" {
       }
     }
     umbrella = {
-      gitea = { plugin = "gitea", secrets = { secret = ["GITEA_SECRET"] }, ordering = "source" }
+      gitea = { plugin = "gitea", secrets = { secret = ["GITEA_SECRET"] }, ordering = "source", max_body = "8MiB", overload = "spill" }
     }
   }
 

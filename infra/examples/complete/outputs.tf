@@ -30,6 +30,11 @@ output "dead_letter_queue_url" {
   value       = module.hookgate.dead_letter_queue_url
 }
 
+output "payloads_url" {
+  description = "S3 URL of the payload store."
+  value       = module.hookgate.payloads_url
+}
+
 output "worker_parked_configuration" {
   description = "The configuration for `hookgate-worker parked` and `replay`."
   value       = module.hookgate.worker_parked_configuration

@@ -56,6 +56,6 @@ variable "alarm_topic_arn" {
 }
 
 variable "claim_check_bucket" {
-  description = "Name of the bucket for bodies that are too large for a queue message."
+  description = "Name of the bucket for large events and spill."
   type        = string
 }

@@ -1,13 +1,13 @@
-# An S3 bucket for bodies that are too large for a queue message (the claim check pattern). The gateway does not use it
-# yet, and responds with 413 to such events. The module exists so that the lifecycle rules are correct from the start.
+# The S3 bucket of the payload store, which holds large events and spilled events.
 
 resource "aws_s3_bucket" "this" {
   #checkov:skip=CKV2_AWS_62:No event notifications are needed, because the queue message that refers to an object is the notification
   #checkov:skip=CKV_AWS_18:CloudTrail data events can record access if needed, and a log bucket would need the same exemption
   #checkov:skip=CKV_AWS_144:An object stays in its tenant's home region, like its message and its claim
 
-  bucket = var.name
-  tags   = var.tags
+  bucket        = var.name
+  force_destroy = var.force_destroy
+  tags          = var.tags
 }
 
 resource "aws_s3_bucket_public_access_block" "this" {
@@ -47,7 +47,8 @@ resource "aws_s3_bucket_versioning" "this" {
   }
 }
 
-# The gateway never deletes objects. An object must live as long as any message or claim that refers to it.
+# An object under `large/` is removed only by age, and must live as long as any message or claim that refers to it.
+# Objects under `kept/` and `spill/` must never expire, because they may be the only copies of undelivered events.
 resource "aws_s3_bucket_lifecycle_configuration" "this" {
   bucket = aws_s3_bucket.this.id
 
@@ -55,7 +56,9 @@ resource "aws_s3_bucket_lifecycle_configuration" "this" {
     id     = "expire"
     status = "Enabled"
 
-    filter {}
+    filter {
+      prefix = var.is_payload_store ? "large/" : null
+    }
 
     expiration {
       days = var.expire_days
@@ -67,6 +70,30 @@ resource "aws_s3_bucket_lifecycle_configuration" "this" {
 
     abort_incomplete_multipart_upload {
       days_after_initiation = 1
+    }
+  }
+
+  # Deleting an object leaves its last version and a delete marker. Accumulated markers would slow down listing `spill/`.
+  dynamic "rule" {
+    for_each = var.is_payload_store ? ["remove-deleted"] : []
+
+    content {
+      id     = rule.value
+      status = "Enabled"
+
+      filter {}
+
+      expiration {
+        expired_object_delete_marker = true
+      }
+
+      noncurrent_version_expiration {
+        noncurrent_days = 1
+      }
+
+      abort_incomplete_multipart_upload {
+        days_after_initiation = 1
+      }
     }
   }
 

@@ -3,6 +3,12 @@ variable "name" {
   type        = string
 }
 
+variable "is_payload_store" {
+  description = "Whether Hookgate uses the bucket. If so, only objects under `large/` expire. Otherwise all objects expire, and the output `client` is null."
+  type        = bool
+  default     = false
+}
+
 variable "expire_days" {
   description = "Days until objects expire. Must not be shorter than the claim TTL."
   type        = number
@@ -16,6 +22,12 @@ variable "claim_ttl_seconds" {
 variable "kms_key_arn" {
   description = "The customer managed key that encrypts objects."
   type        = string
+}
+
+variable "force_destroy" {
+  description = "Whether Terraform may delete the bucket while it contains objects, which may be undelivered events."
+  type        = bool
+  default     = false
 }
 
 variable "tags" {

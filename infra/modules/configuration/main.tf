@@ -80,6 +80,7 @@ locals {
         local.api_has_worker && queue.dead_letter_url != null ? "dead_letters = ${jsonencode(queue.dead_letter_url)}\n" : "",
       ])
     ],
+    var.payloads[*].toml,
     var.history[*].toml,
     local.api_tables,
   )

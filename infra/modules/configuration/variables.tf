@@ -16,6 +16,8 @@ variable "tenants" {
     repeat             = optional(string)
     in_flight          = optional(string)
     claim_outage       = optional(string)
+    overload           = optional(string)
+    max_body           = optional(string)
     redelivery         = optional(string)
     redelivery_after   = optional(string)
     claim_ttl          = optional(string)
@@ -45,14 +47,37 @@ variable "tenants" {
     condition     = alltrue([for name in flatten([for sources in values(var.tenants) : [for source in values(sources) : values(source.secrets)]]) : can(regex("^([^:]+|(secretsmanager|ssm):[^#]+(#.+)?)$", name))])
     error_message = "A source's secret is neither an environment variable nor a reference.\nhint: write \"NAME\", \"secretsmanager:NAME\", \"secretsmanager:NAME#key\" or \"ssm:NAME\"."
   }
+
+  validation {
+    condition     = alltrue(flatten([for sources in values(var.tenants) : [for source in values(sources) : [for overload in source.overload[*] : contains(["reject", "spill"], overload)]]]))
+    error_message = "A source has an unknown `overload`.\nhint: use \"reject\" or \"spill\"."
+  }
+
+  validation {
+    condition     = var.payloads != null || !anytrue(flatten([for sources in values(var.tenants) : [for source in values(sources) : source.overload == "spill"]]))
+    error_message = "A source has `overload = \"spill\"`, but the payload store is off.\nhint: set `payloads`, or remove `overload`."
+  }
+
+  validation {
+    condition = alltrue(flatten([
+      for sources in values(var.tenants) : [
+        for source in values(sources) : [
+          for size in source.max_body[*] :
+          can(regex(local.size_pattern, size)) && try(regex("[0-9.]+", size) * local.size_units[regex("[kmg]i?|b", lower(size))] <= 32 * local.size_units.mi, false)
+        ]
+      ]
+    ]))
+    error_message = "A source has an invalid `max_body`.\nhint: use a size above 0 with a unit, up to \"32MiB\"."
+  }
 }
 
 variable "limits" {
   description = "Default limits of each tenant, for the `[limits]` section (see docs/guides/limits.md). `rate` is a number of new events per second, or a string such as `600/m`. `rate` and `burst` apply to each gateway task separately."
   type = object({
-    rate     = optional(string)
-    burst    = optional(number)
-    max_body = optional(string)
+    rate      = optional(string)
+    burst     = optional(number)
+    max_body  = optional(string)
+    max_spill = optional(string)
   })
   default = {}
 }
@@ -60,9 +85,10 @@ variable "limits" {
 variable "tenant_limits" {
   description = "Overrides of `limits`, keyed by tenant name. A tenant's `rate` also replaces the default `burst`, and `rate = 0` means no limit."
   type = map(object({
-    rate     = optional(string)
-    burst    = optional(number)
-    max_body = optional(string)
+    rate      = optional(string)
+    burst     = optional(number)
+    max_body  = optional(string)
+    max_spill = optional(string)
   }))
   default = {}
 
@@ -248,6 +274,12 @@ variable "in_s3" {
   description = "Whether the configuration is stored in S3. If so, the size limit of a task definition does not apply to it."
   type        = bool
   default     = false
+}
+
+variable "payloads" {
+  description = "The output `client` of modules/bucket. Default: no payload store."
+  type        = object({ toml = string })
+  default     = null
 }
 
 variable "history" {

@@ -74,6 +74,25 @@ locals {
       ]
     },
   ]
+
+  payload_widgets = [
+    {
+      title = "Payload store per minute: large events, spilled, drained, could not be spilled, errors"
+      stat  = "Sum"
+      lines = [
+        for metric in ["hookgate_large_events_total", "hookgate_spilled_total", "hookgate_spill_drained_total", "hookgate_spill_rejected_total", "hookgate_payload_errors_total"] :
+        concat([var.metrics_namespace, metric], local.of_service)
+      ]
+    },
+    {
+      title = "Spill: waiting events, age of the oldest in seconds, damaged events"
+      stat  = "Maximum"
+      lines = [
+        for metric in ["hookgate_spill_events", "hookgate_spill_oldest_seconds", "hookgate_spill_damaged"] :
+        concat([var.metrics_namespace, metric], local.of_service)
+      ]
+    },
+  ]
 }
 
 data "aws_region" "this" {}
@@ -83,7 +102,7 @@ resource "aws_cloudwatch_dashboard" "this" {
 
   dashboard_body = jsonencode({
     widgets = [
-      for place, widget in local.widgets : {
+      for place, widget in concat(local.widgets, [for widget in local.payload_widgets : widget if var.has_payloads]) : {
         type   = "metric"
         x      = 12 * (place % 2)
         y      = 6 * floor(place / 2)

@@ -1,6 +1,4 @@
 # CloudWatch alarms for the gateways and the queue. docs/operations/alarms.md explains each alarm.
-#
-# There is no alarm on the age of spilled events, because the gateway does not spill events to local storage yet.
 
 locals {
   alarms = merge(
@@ -8,6 +6,7 @@ locals {
     local.separate_queue_alarms,
     local.load_balancer_alarms,
     local.gateway_alarms,
+    { for name, alarm in local.payload_alarms : name => alarm if var.has_payloads },
     { for name, alarm in local.history_alarms : name => alarm if var.has_history },
     { for name, alarm in local.api_alarms : name => alarm if var.has_api },
     { for name, alarm in local.dynamodb_alarms : name => alarm if var.table != null },
@@ -179,6 +178,42 @@ locals {
       "${backend}_${lower(stat)}" => [var.metrics_namespace, "hookgate_clock_skew_seconds", stat, merge(local.service, { backend = backend })]
     }
   ]...)
+
+  # Every gateway reports the whole spill, so its gauges are read as a maximum.
+  payload_alarms = {
+    spill-oldest = {
+      what       = "A spilled event has been waiting for more than ${var.thresholds.spill_oldest_seconds} s. The queue or the claim store is failing, the queue is too deep, or a tenant exceeds its rate."
+      above      = var.thresholds.spill_oldest_seconds
+      minutes    = 3
+      missing    = "notBreaching"
+      expression = "age"
+      metrics    = { age = [var.metrics_namespace, "hookgate_spill_oldest_seconds", "Maximum", local.service] }
+    }
+    spill-rejected = {
+      what       = "Events could be neither queued nor spilled, and were rejected. Their provider may never send them again."
+      above      = 0
+      minutes    = 1
+      missing    = "notBreaching"
+      expression = "rejected"
+      metrics    = { rejected = [var.metrics_namespace, "hookgate_spill_rejected_total", "Sum", local.service] }
+    }
+    spill-damaged = {
+      what       = "A spilled event is corrupt, so it was accepted but cannot be delivered."
+      above      = 0
+      minutes    = 1
+      missing    = "notBreaching"
+      expression = "damaged"
+      metrics    = { damaged = [var.metrics_namespace, "hookgate_spill_damaged", "Maximum", local.service] }
+    }
+    payload-errors = {
+      what       = "The gateways' requests to the payload store are failing. Large events and events that must be spilled get 503 responses."
+      above      = 0
+      minutes    = 1
+      missing    = "notBreaching"
+      expression = "errors"
+      metrics    = { errors = [var.metrics_namespace, "hookgate_payload_errors_total", "Sum", local.service] }
+    }
+  }
 
   history_alarms = {
     history-behind = {

@@ -30,6 +30,12 @@ variable "has_rate_limit" {
   default     = false
 }
 
+variable "has_payloads" {
+  description = "Whether the gateways have a payload store. If so, the module creates the alarms and graphs for large events and spill."
+  type        = bool
+  default     = false
+}
+
 variable "has_history" {
   description = "Whether the gateways record a history. If so, the module creates the history's alarms."
   type        = bool
@@ -102,6 +108,7 @@ variable "thresholds" {
     p99_seconds            = optional(number, 2)
     mean_step_seconds      = optional(number, 0.25)
     cache_memory_percent   = optional(number, 70)
+    spill_oldest_seconds   = optional(number, 300)
   })
   default = {}
 

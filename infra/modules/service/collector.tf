@@ -31,6 +31,20 @@ locals {
     ]
   }
 
+  payload_metrics = {
+    "" = [
+      "hookgate_large_events_total",
+      "hookgate_payload_errors_total",
+      "hookgate_spilled_total",
+      "hookgate_spill_drained_total",
+      "hookgate_spill_rejected_total",
+      "hookgate_spill_events",
+      "hookgate_spill_size_bytes",
+      "hookgate_spill_oldest_seconds",
+      "hookgate_spill_damaged",
+    ]
+  }
+
   history_metrics = {
     "" = ["hookgate_history_behind", "hookgate_history_lost_total", "hookgate_history_removed_early_total"]
   }
@@ -48,6 +62,7 @@ locals {
   exported = {
     for label, names in local.metrics : label => concat(
       names,
+      var.payloads == null ? [] : lookup(local.payload_metrics, label, []),
       var.history == null ? [] : lookup(local.history_metrics, label, []),
       var.api == null ? [] : lookup(local.api_metrics, label, []),
     )

@@ -24,7 +24,7 @@ locals {
     Resource = ["*"]
   }]
 
-  task_statements = concat(var.task_statements, flatten(var.history[*].task_statements), local.execute_statements, [
+  task_statements = concat(var.task_statements, flatten(var.payloads[*].gateway_statements), flatten(var.history[*].task_statements), local.execute_statements, [
     {
       Sid      = "Metrics"
       Effect   = "Allow"

@@ -216,6 +216,12 @@ variable "idle_timeout_seconds" {
   default     = 75
 }
 
+variable "payloads" {
+  description = "The output `client` of modules/bucket. Default: no payload store."
+  type        = object({ gateway_statements = any })
+  default     = null
+}
+
 variable "history" {
   description = "The output `client` of modules/history. Its secrets must also be in `secret_arns`. Default: no history."
   type        = object({ task_statements = any, security_group_id = string })

@@ -10,6 +10,7 @@ locals {
     local.separate_queue_alarms,
     local.circuit_alarms,
     local.backlog_alarms,
+    { for name, alarm in local.payload_alarms : name => alarm if var.payloads != null },
     { for name, alarm in local.history_alarms : name => alarm if var.history != null },
     { for name, alarm in local.api_alarms : name => alarm if local.has_api },
     local.relay_alarms...
@@ -133,6 +134,18 @@ locals {
       missing    = "notBreaching"
       expression = "age"
       metrics    = { age = [var.metrics_namespace, "hookgate_worker_backlog_oldest_seconds", "Maximum", merge(local.service, { destination = name })] }
+    }
+  }
+
+  payload_alarms = {
+    worker-payload-errors = {
+      page       = "payload-errors"
+      what       = "The workers' requests to the payload store are failing, so large events and the later events of their keys are waiting."
+      above      = 0
+      minutes    = 3
+      missing    = "notBreaching"
+      expression = "errors"
+      metrics    = { errors = [var.metrics_namespace, "hookgate_worker_payload_errors_total", "Sum", local.service] }
     }
   }
 

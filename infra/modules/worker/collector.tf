@@ -27,6 +27,10 @@ locals {
     ]
   }
 
+  payload_metrics = {
+    "" = ["hookgate_worker_payload_errors_total"]
+  }
+
   history_metrics = {
     "" = ["hookgate_worker_history_behind", "hookgate_worker_history_lost_total", "hookgate_worker_history_removed_early_total"]
   }
@@ -58,8 +62,14 @@ locals {
   metrics_stream = "metrics"
 
   metrics_of = {
-    worker = { for label, names in local.metrics : label => concat(names, local.has_api ? lookup(local.api_metrics, label, []) : var.history == null ? [] : lookup(local.history_metrics, label, [])) }
-    relay  = local.relay_metrics
+    worker = {
+      for label, names in local.metrics : label => concat(
+        names,
+        var.payloads == null ? [] : lookup(local.payload_metrics, label, []),
+        local.has_api ? lookup(local.api_metrics, label, []) : var.history == null ? [] : lookup(local.history_metrics, label, []),
+      )
+    }
+    relay = local.relay_metrics
   }
 
   collector_configs = {

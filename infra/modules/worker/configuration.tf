@@ -110,12 +110,13 @@ locals {
     )
   }
 
-  tomls = { for service, body in local.bodies : service => join("\n", concat(service == "relay" ? local.relay_heads : local.heads, body)) }
+  tomls = { for service, body in local.bodies : service => join("\n", concat(service == "relay" ? local.relay_heads : concat(local.heads, var.payloads[*].toml), body)) }
   toml  = local.has_api ? var.api_configuration.toml : local.tomls.worker
 
   # `parked_toml` omits the secret references, because `hookgate-worker parked` on an operator's machine connects to
   # neither destinations nor databases. A database's `url` is required, so it gets a placeholder. The history keeps its
-  # references, because `parked skip` and `parked drop` record there which events they remove.
+  # references, because `parked skip` and `parked drop` record there which events they remove. The payload store is
+  # omitted, because only workers read and delete its objects.
   parked_toml = join("\n", concat(
     local.heads,
     [for name in local.databases_of.worker : "[databases.${name}]\nurl = \"postgres://unused@unused.invalid/unused\"\n"],

@@ -319,6 +319,12 @@ variable "database_egress" {
   }
 }
 
+variable "payloads" {
+  description = "The output `client` of modules/bucket. The relay does not use the payload store. Default: no payload store."
+  type        = object({ toml = string, worker_statements = any })
+  default     = null
+}
+
 variable "history" {
   description = "The output `client` of modules/history. Its secrets must also be in `secret_arns`. The relay does not use the history. Default: no history."
   type        = object({ toml = string, secret_arns = map(string), task_statements = any, security_group_id = string })
