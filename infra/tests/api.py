@@ -89,7 +89,8 @@ try:
     put("tenants/initech")
     put("tenants/initech/destinations/app", url=f"http://127.0.0.1:{destination.server_port}", allow_private=True)
     put("tenants/initech/routes/all", to=["app"])
-    secret, body = "the secret of this webhook", b'{"ref": "main"}'
+    # The body is too large for a queue message.
+    secret, body = "the secret of this webhook", json.dumps({"ref": "main", "note": "x" * 300_000}).encode()
     source = put("tenants/initech/sources/github", plugin="github", secrets={"secret": [secret]})
     assert source["url"] == "https://hooks.example.com/in/initech/github", source
     signature = hmac.new(secret.encode(), body, "sha256").hexdigest()

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Applies the queue, claims, secrets, history and worker modules to an AWS emulator. Runs a gateway and workers with the
-# resulting resources, configurations and policies, executes the runbook's commands, uses the management API, checks
-# for drift, and destroys everything.
+# Applies the queue, claims, secrets, bucket, history and worker modules to an AWS emulator. Runs a gateway and workers
+# with the resulting resources, configurations and policies, executes the runbook's commands, uses the management API,
+# checks for drift, and destroys everything.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 . infra/tests/lib.sh
@@ -81,6 +81,14 @@ until_true "the credentials endpoint is listening" python3 -c "import socket; so
 as_task=(env -u AWS_ACCESS_KEY_ID -u AWS_SECRET_ACCESS_KEY "AWS_CONTAINER_CREDENTIALS_FULL_URI=http://127.0.0.1:$credentials_port/")
 config=(--config env:HOOKGATE_CONFIG)
 cd "$work"
+
+# The bucket's policy requires TLS, but this emulator serves plain HTTP. The policy is removed until the check for drift.
+"${as_task[@]}" "$hookgate" check "${config[@]}" >check 2>&1 && wrong "the bucket accepts requests without TLS" check
+grep -q 'error: .*payload' check || wrong "check does not report the payload store" check
+at_bucket() { "$target/venv/bin/aws" --endpoint-url "$endpoint" --region eu-central-1 s3api "$@" --bucket hookgate-payloads; }
+bucket_policy=$(at_bucket get-bucket-policy --query Policy --output text)
+at_bucket delete-bucket-policy
+ok "the bucket denies requests without TLS, and check reports that"
 
 "${as_task[@]}" "$hookgate" check "${config[@]}" >check 2>&1 || wrong "check rejects the resources that Terraform created" check
 # Notes are informational. Any other output is a problem.
@@ -204,6 +212,7 @@ ok "a tenant is created through the management API, and the worker delivers its 
 
 # --- The plan must show no drift, even if the state has the parking table at its former address.
 cd "$root"
+at_bucket put-bucket-policy --policy "$bucket_policy"
 terraform -chdir=infra/tests/end-to-end state mv -state="$work/state" \
     module.worker.module.parking.aws_dynamodb_table.this module.worker.aws_dynamodb_table.parking >"$work/log" 2>&1 ||
     wrong "the parking table is not in the state" "$work/log"

@@ -111,9 +111,9 @@ def output(name):
     return subprocess.run(["terraform", "output", "-raw", name], check=True, text=True, stdout=subprocess.PIPE).stdout
 
 
-def deliver(customer, id, kind="order"):
+def deliver(customer, id, kind="order", **fields):
     """Calls the gateway as a provider, and returns the status."""
-    body = json.dumps({"id": id, "type": kind, "customer": customer}).encode()
+    body = json.dumps({"id": id, "type": kind, "customer": customer, **fields}).encode()
     signature = hmac.new(os.environ["GITHUB_WEBHOOK_SECRET"].encode(), body, "sha256").hexdigest()
     url = f"http://127.0.0.1:{os.environ['TF_VAR_port']}/in/acme/orders"
     with urllib.request.urlopen(urllib.request.Request(url, body, {"X-Signature": signature}), timeout=60) as answer:
@@ -354,6 +354,56 @@ def the_password_of_the_history_is_rotated():
     return "delivery continues, the alarm fires, and both programs fetch the new password and lose no record"
 
 
+def payload_bucket():
+    return output("payloads_url").removeprefix("s3://")
+
+
+def a_large_event_is_parked():
+    book.title = "A key is parked"
+    s3, bucket, note = aws.client("s3"), payload_bucket(), secrets.token_hex(1 << 20)
+
+    def objects(prefix):
+        return [entry["Key"] for entry in s3.list_objects_v2(Bucket=bucket, Prefix=prefix).get("Contents", [])]
+
+    shop.answer = lambda event: 204 if (event["id"], event["note"]) == ("kim-0", note) else 422
+    assert [deliver("kim", id, note=note) for id in ["kim-0", "kim-1"]] == [202, 202]
+    shop.expect("kim", ["kim-0"])
+    until_parked(1)
+    assert len(objects("large/")) == 2 and objects("kept/")
+    assert "kim-1" in book.type('show --key "$KEY"\n', KEY="acme.orders.kim")
+    # Imitates the lifecycle rule.
+    for key in objects("large/"):
+        s3.delete_object(Bucket=bucket, Key=key)
+    shop.answer = lambda event: 204 if event["note"] == note else 422
+    book.type("replay", KEY="acme.orders.kim")
+    shop.expect("kim", ["kim-0", "kim-1"])
+    until("the kept copy is deleted", lambda: not objects("kept/"))
+    alarms.expect()
+    return "2 MiB arrive intact, also when the event is parked and its object expires; the kept copy is then deleted"
+
+
+def events_are_spilled():
+    book.title = "Events are spilled"
+    iam, deny = aws.client("iam"), {"Effect": "Deny", "Action": "sqs:SendMessage*", "Resource": "*"}
+    iam.put_role_policy(RoleName="gateway", PolicyName="drill", PolicyDocument=json.dumps({"Version": "2012-10-17", "Statement": [deny]}))
+    lee = orders("lee", 3)
+    keys = re.findall(r"spill/acme/orders/\S+", book.type("s3 ls"))
+    assert len(keys) == 3 and shop.ids("lee") == [], keys
+    until("the gateway reports the spill's age", lambda: gateway_metric("hookgate_spill_oldest_seconds") > 0)
+    iam.delete_role_policy(RoleName="gateway", PolicyName="drill")
+    shop.expect("lee", lee)
+    until("the spill is empty", lambda: gateway_metric("hookgate_spill_events") == 0)
+
+    book.title = "A spilled event is damaged"
+    aws.client("s3").put_object(Bucket=payload_bucket(), Key=keys[0], Body=b"not an event")
+    until("the gateway reports the damage", lambda: gateway_metric("hookgate_spill_damaged") == 1)
+    book.type("s3 mv")
+    assert [file.read_bytes() for file in Path("damaged").rglob("*.damaged")] == [b"not an event"]
+    until("the damage is no longer reported", lambda: gateway_metric("hookgate_spill_damaged") == 0)
+    assert gateway_metric("hookgate_spill_rejected_total") == 0
+    return "events get 202 while the queue fails, and then arrive in order; a damaged object is reported and moved away"
+
+
 def the_role_has_no_other_rights():
     check = [workers.program, "check", *workers.container["command"][1:]]
     checked = subprocess.run(check, env=workers.environment, text=True, capture_output=True)
@@ -366,11 +416,14 @@ def the_role_has_no_other_rights():
     secret = [workers.credentials[name] for name in ["AccessKeyId", "SecretAccessKey", "SessionToken"]]
     credentials = dict(zip(["aws_access_key_id", "aws_secret_access_key", "aws_session_token"], secret))
     sqs, dynamodb, url = aws.client("sqs", **credentials), aws.client("dynamodb", **credentials), output("queue_url")
+    s3, bucket = aws.client("s3", **credentials), payload_bucket()
     for call, arguments in [
         (sqs.send_message, {"QueueUrl": url, "MessageBody": "-", "MessageGroupId": "-", "MessageDeduplicationId": "-"}),
         (sqs.purge_queue, {"QueueUrl": url}),
         (dynamodb.delete_table, {"TableName": "hookgate-parking"}),
         (dynamodb.get_item, {"TableName": "hookgate-claims", "Key": {"pk": {"S": "-"}}}),
+        (s3.put_object, {"Bucket": bucket, "Key": "large/-"}),
+        (s3.delete_object, {"Bucket": bucket, "Key": "spill/-"}),
     ]:
         try:
             call(**arguments)
@@ -378,7 +431,7 @@ def the_role_has_no_other_rights():
             assert "AccessDenied" in error.response["Error"]["Code"], error
         else:
             raise AssertionError(f"the worker's role may {call.__name__}")
-    return "check is clean with either kind of history database; it may not send, purge, delete its table or read claims"
+    return "check is clean with either kind of history database; it may not send, purge, delete its table, read claims or change the gateways' objects"
 
 
 def the_table_refuses_the_workers():
@@ -420,6 +473,8 @@ try:
         print(f"{title}: {shown}", flush=True)
     print(f"Replaying a week from the history: {replaying_from_the_history()}", flush=True)
     print(f"The history's password is rotated: {the_password_of_the_history_is_rotated()}", flush=True)
+    print(f"Large events: {a_large_event_is_parked()}", flush=True)
+    print(f"Events are spilled: {events_are_spilled()}", flush=True)
     assert "AccessDenied" not in log.read_text(), "the role lacks a right that a worker asked for"
     print(f"The table refuses the workers: {the_table_refuses_the_workers()}")
     workers.stop()

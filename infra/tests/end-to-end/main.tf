@@ -1,4 +1,4 @@
-# Applies the key, claims, queue, secrets, configuration, history and worker modules to an AWS emulator.
+# Applies the key, claims, queue, secrets, bucket, configuration, history and worker modules to an AWS emulator.
 
 terraform {
   required_version = ">= 1.11"
@@ -109,6 +109,17 @@ module "queue" {
   kms_key_arn       = module.key.arn
 }
 
+module "bucket" {
+  source = "../../modules/bucket"
+
+  name              = "hookgate-payloads"
+  is_payload_store  = true
+  expire_days       = ceil(module.configuration.claim_ttl_seconds / 86400)
+  claim_ttl_seconds = module.configuration.claim_ttl_seconds
+  kms_key_arn       = module.key.arn
+  force_destroy     = true
+}
+
 module "secrets" {
   source = "../../modules/secrets"
 
@@ -163,6 +174,7 @@ module "history_existing" {
 module "configuration" {
   source = "../../modules/configuration"
 
+  payloads                      = module.bucket.client
   history                       = module.history.client
   secret_refresh_seconds        = 2
   table                         = module.claims.table
@@ -171,6 +183,7 @@ module "configuration" {
   retention_seconds             = module.queue.retention_seconds
   dead_letter_retention_seconds = module.queue.dead_letter_retention_seconds
   claim_ttl_seconds             = var.claim_ttl_seconds
+  limits                        = { max_spill = "64MiB" }
   region                        = "eu-central-1"
   endpoint                      = var.endpoint
   port                          = var.port
@@ -182,9 +195,11 @@ module "configuration" {
       github = { plugin = "github", secrets = { secret = ["GITHUB_WEBHOOK_SECRET"] } }
       stripe = { plugin = "stripe", secrets = { secret = ["STRIPE_WEBHOOK_SECRET"] }, ordering = "source" }
       orders = {
-        plugin  = "hmac"
-        secrets = { secret = ["GITHUB_WEBHOOK_SECRET"] }
-        options = { header = "X-Signature", id = "json:/id", type = "json:/type", ordering_key = "json:/customer" }
+        plugin   = "hmac"
+        secrets  = { secret = ["GITHUB_WEBHOOK_SECRET"] }
+        options  = { header = "X-Signature", id = "json:/id", type = "json:/type", ordering_key = "json:/customer" }
+        max_body = "4MiB"
+        overload = "spill"
       }
     }
     # Exercises the optional keys of a source, with values that need escaping in TOML.
@@ -203,6 +218,7 @@ module "configuration" {
         same_id_other_body = "duplicate"
         in_flight          = "wait"
         claim_outage       = "forward"
+        overload           = "reject"
         redelivery         = "suppress"
         redelivery_after   = "20m"
         claim_ttl          = "auto"
@@ -218,6 +234,7 @@ module "configuration" {
 module "configuration_redis" {
   source = "../../modules/configuration"
 
+  payloads                      = module.bucket.client
   history                       = module.history_existing.client
   redis                         = { nodes = [var.redis], password = "REDIS_PASSWORD", key_prefix = "hookgate:{a}:" }
   queue_url                     = module.queue.url
@@ -305,6 +322,7 @@ module "worker" {
   queue_name          = module.queue.name
   dead_letter_url     = module.queue.dead_letter_url
   dead_letter_arn     = module.queue.dead_letter_arn
+  payloads            = module.bucket.client
   history             = module.history.client
   secret_arns         = merge(module.secrets.arns, module.history.client.secret_arns)
   kms_key_arn         = module.key.arn
@@ -367,6 +385,7 @@ module "api_configuration" {
   source = "../../modules/configuration"
   count  = length(var.with_api[*])
 
+  payloads                      = module.bucket.client
   history                       = module.history.client
   table                         = module.claims.table
   queue_url                     = module.queue.url
@@ -406,6 +425,7 @@ module "api_worker" {
   queue_name          = module.queue.name
   dead_letter_url     = module.queue.dead_letter_url
   dead_letter_arn     = module.queue.dead_letter_arn
+  payloads            = module.bucket.client
   history             = module.history.client
   secret_arns         = merge(module.secrets.arns, module.history.client.secret_arns)
   kms_key_arn         = module.key.arn
@@ -439,6 +459,10 @@ output "sections_digest" {
   value = module.configuration_s3.sections_digest
 }
 
+output "payloads_url" {
+  value = module.bucket.client.url
+}
+
 output "queue_url" {
   value = module.queue.url
 }
@@ -448,7 +472,7 @@ output "dead_letter_queue_url" {
 }
 
 output "task_policy" {
-  value = jsonencode({ Version = "2012-10-17", Statement = concat(module.claims.gateway_statements, module.queue.gateway_statements, module.fetched.gateway_statements, module.history.client.task_statements) })
+  value = jsonencode({ Version = "2012-10-17", Statement = concat(module.claims.gateway_statements, module.queue.gateway_statements, module.fetched.gateway_statements, module.bucket.client.gateway_statements, module.history.client.task_statements) })
 }
 
 output "worker_parked_configuration" {
