@@ -43,11 +43,11 @@ labels_of = {
 }
 worker_metrics = {}
 for file in ["consumer/src/telemetry.rs", "consumer/src/telemetry/backlog.rs", "crates/history/src/recorder/metrics.rs"]:
-    types = dict(re.findall(r"^    (?:pub\(super\) )?(\w+): ((?:Family<.*>|Counter|Gauge)),$", text(file), re.M))
+    types = dict(re.findall(r"^    (?:pub\(\w+\) )?(\w+): ((?:Family<.*>|Counter|Gauge)),$", text(file), re.M))
     registered = re.findall(
-        r'to\.register(?:_with_unit)?\(\s*"(\w+)",\s*"[^"]*",\s*(?:Unit::(\w+),\s*)?self\.(\w+)(?:\.clone\(\))?,?\s*\)', text(file)
+        r'(?:to|registry)\.register(?:_with_unit)?\(\s*"(\w+)",\s*"[^"]*",\s*(?:Unit::(\w+),\s*)?(?:self|all)\.(\w+)(?:\.clone\(\))?,?\s*\)', text(file)
     )
-    if len(registered) != text(file).count("to.register"):
+    if len(registered) != len(re.findall(r"(?:to|registry)\.register", text(file))):
         sys.exit(f"{file} registers metrics that cannot be read\nhint: compare this script with it")
     for name, unit, field in registered:
         name = "_".join(filter(None, [prefix, name, unit.lower()])) + ("_total" if "Counter" in types[field] else "")

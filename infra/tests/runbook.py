@@ -377,6 +377,7 @@ def a_large_event_is_parked():
     shop.answer = lambda event: 204 if event["note"] == note else 422
     book.type("replay", KEY="acme.orders.kim")
     shop.expect("kim", ["kim-0", "kim-1"])
+    shop.repair()
     until("the kept copy is deleted", lambda: not objects("kept/"))
     alarms.expect()
     return "2 MiB arrive intact, also when the event is parked and its object expires; the kept copy is then deleted"
