@@ -172,7 +172,11 @@ ok "a delivery is accepted; the gateway lists $(($(wc -l <"$work/said") - 1)) pr
 await '^got /acme/github$' "$work/received" "the event does not reach the application"
 run "$config" parked list --config env:HOOKGATE_CONFIG >"$work/said" 2>&1 || wrong "the parked events cannot be listed" "$work/said"
 [ -s "$work/data/hookgate.redb" ] && [ -s "$work/data/parking/parking.redb" ] || wrong "the queue or the parking store is not on the volume"
-[ -d "$work/data/payloads" ] || wrong "the payload store is not on the volume"
+printf '{"note": "%2000000s"}' '' >"$work/data/large.json"
+chmod a+r "$work/data/large.json"
+run "$config" send acme/github --config env:HOOKGATE_CONFIG --body /var/lib/hookgate/large.json >"$work/said" 2>&1 ||
+    wrong "a large delivery was rejected" "$work/said" "$work/log"
+[ -d "$work/data/payloads/large" ] || wrong "the payload store is not on the volume"
 ok "the same process delivers the event to the application, signed; the queue, the parking store and the payload store are on the volume"
 # With the default `store.path`, the gateway must fail to start, because that path is on the root filesystem.
 code=0

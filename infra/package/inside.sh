@@ -99,7 +99,7 @@ within received 1
 is "active inactive"
 [ "$(stat -c %U /var/lib/hookgate/parking/parking.redb)" = hookgate ] || wrong "the parking store is not in the state directory"
 [ "$(stat -c %U /var/lib/hookgate/history/catalog.sqlite)" = hookgate ] || wrong "the history is not in the state directory"
-[ "$(stat -c %U /var/lib/hookgate/payloads)" = hookgate ] || wrong "the payload store is not in the state directory"
+grep -qx 'directory = "/var/lib/hookgate/payloads"' /etc/hookgate/hookgate.toml || wrong "the payload store is not in the state directory"
 ok "the event waits until a destination is added, and the one service then delivers it, signed"
 
 # --- Upgrade.
@@ -136,7 +136,7 @@ rm /etc/hookgate/*
 does gateway init
 does worker init
 sed -i -e 's|^path = "data"$|path = "/var/lib/hookgate"|' -e '/^cache = /d' -e '/^\[api\]$/,/^$/d' /etc/hookgate/hookgate.toml
-sed -i '/^\[payloads\]$/,/^$/d' /etc/hookgate/hookgate.toml
+sed -i '/^\[payloads\]$/,/^$/d' /etc/hookgate/{hookgate,worker}.toml
 rm /etc/hookgate/{admin,encryption}.key
 sed -i "s|http://localhost:3000/hooks|$application|" /etc/hookgate/worker.toml
 printf '\n[parking]\npath = "/var/lib/hookgate-worker"\n' >>/etc/hookgate/worker.toml
