@@ -42,7 +42,8 @@ struct Round {
     removed: u64,
 }
 
-async fn metric(gateway: &Program, name: &str) -> Result<u64> {
+/// Returns the value of one of the gateway's metrics.
+pub async fn metric(gateway: &Program, name: &str) -> Result<u64> {
     let (_, page) = hookgate::http::client::get(gateway.addresses[1], "/metrics").await?;
     let page = String::from_utf8_lossy(&page);
     Ok(page

@@ -16,6 +16,7 @@
 //! | `builds` | compares builds of the single program on that path |
 //! | `isolation`, `drain` | measure the effect of an outage on another tenant, and a large backlog (see [`isolation`]) |
 //! | `history-ingest`, `history-search` | measure the cost of recording, and searches in a large history (see [`history`]) |
+//! | `large` | measures small events beside bursts of large ones, and the spill (see [`large`]) |
 //! | `control` | measures a change to one tenant among many (see [`control`]) |
 //! | `console` | measures the pages of the console with many tenants and events (see [`console`]) |
 //! | `poison`, `parked` | measure the handling of failing events (see [`parking`]) |
@@ -32,6 +33,7 @@ mod decision;
 mod history;
 mod hot_row;
 mod isolation;
+mod large;
 mod open_loop;
 mod parking;
 mod plot;
@@ -73,7 +75,7 @@ const USAGE: &str = "ladder serve 1|2|3, ladder sandbox, ladder sign LENGTH COUN
     ladder poison HOOKGATE WORKER SVG, ladder parked HOOKGATE WORKER.., ladder postgres HOOKGATE WORKER, \
     ladder hot-row HOOKGATE WORKER, ladder single HOOKGATE WORKER, ladder builds HOOKGATE.., \
     ladder isolation HOOKGATE, ladder drain HOOKGATE EVENTS, ladder history-ingest HOOKGATE, ladder history-search HOOKGATE EVENTS, \
-    ladder control HOOKGATE TENANTS, ladder console HOOKGATE sqlite|postgres EVENTS TENANTS";
+    ladder large HOOKGATE [DIRECTORY], ladder control HOOKGATE TENANTS, ladder console HOOKGATE sqlite|postgres EVENTS TENANTS";
 
 #[allow(clippy::print_stdout, reason = "a program for people")]
 fn main() {
@@ -148,12 +150,13 @@ fn main() {
         ["postgres", gateway, worker] => postgres::speed([gateway, worker]).expect("a measurement"),
         ["hot-row", gateway, worker] => hot_row::compare([gateway, worker]).expect("a measurement"),
         ["silent"] => crowd::silent().expect("a port"),
-        ["endless-plugin", file] => {
-            crowd::endless_plugin(file).expect("a file that can be written");
-        }
+        ["endless-plugin", file] => crowd::endless_plugin(file).expect("a writable file"),
         ["redis", delay] => stand_in::redis(Duration::from_millis(number(delay).into())),
         ["aws", delay] => stand_in::aws(Duration::from_millis(number(delay).into())),
         ["fsync", directory] => fsync(directory).expect("a directory that can be written to"),
+        ["large", gateway, ref parent @ ..] if parent.len() < 2 => {
+            large::measure(gateway, parent.first().copied()).expect("a measurement");
+        }
         _ => println!("{USAGE}"),
     }
 }

@@ -6,6 +6,7 @@
 //! and the wait counts toward their latency.
 
 use std::net::SocketAddr;
+use std::ops::Range;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -42,7 +43,8 @@ pub struct Load {
 
 /// The results of a run. Each latency is measured from the time at which the delivery was scheduled.
 pub struct Latencies {
-    sorted: Vec<Duration>,
+    /// Each latency and the time at which its delivery was due.
+    sorted: Vec<(Duration, Instant)>,
     /// The number of deliveries that did not get a 202 response.
     pub failed: usize,
 }
@@ -51,7 +53,15 @@ impl Latencies {
     /// Returns the latency quantile `of_1000` / 1000. For example, 990 gives the 99th percentile.
     pub fn permille(&self, of_1000: usize) -> Duration {
         let at = (self.sorted.len() * of_1000 / 1000).min(self.sorted.len().saturating_sub(1));
-        self.sorted.get(at).copied().unwrap_or_default()
+        self.sorted
+            .get(at)
+            .map_or(Duration::ZERO, |sample| sample.0)
+    }
+
+    /// Discards the latencies of the deliveries that were due outside all of the periods.
+    pub fn retain_within(&mut self, periods: &[Range<Instant>]) {
+        self.sorted
+            .retain(|(_, due)| periods.iter().any(|period| period.contains(due)));
     }
 
     /// Returns the number of measured deliveries.
@@ -67,7 +77,7 @@ struct Schedule {
     /// One permit for each delivery that is due.
     due: Semaphore,
     next: AtomicU64,
-    taken: Mutex<Vec<Duration>>,
+    taken: Mutex<Vec<(Duration, Instant)>>,
     failed: AtomicUsize,
 }
 
@@ -132,7 +142,7 @@ impl Schedule {
             self.taken
                 .lock()
                 .unwrap_or_else(PoisonError::into_inner)
-                .push(taken);
+                .push((taken, due));
             if !good {
                 self.failed.fetch_add(1, Ordering::Relaxed);
             }
