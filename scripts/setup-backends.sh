@@ -9,8 +9,8 @@ target=${CARGO_TARGET_DIR:-target}
 
 # Installs SeaweedFS, an S3 server that checks signatures. Debian has no package of it.
 install_seaweedfs() {
-    version=4.18 build=hfc2019e_0 prefix=$(realpath -m "$target/seaweedfs")
-    if [ -x "$prefix/bin/weed" ] && [ -f "$prefix/conda-meta/seaweedfs-$version-$build.json" ]; then
+    version=4.18 prefix=$(cd "$target" && pwd)/seaweedfs
+    if [ -f "$prefix/version-$version" ]; then
         say "SeaweedFS $version is already installed in $prefix"
         return
     fi
@@ -19,13 +19,18 @@ install_seaweedfs() {
         say "using $(command -v weed) as the S3 server; the tests are written for SeaweedFS $version"
         return
     fi
-    by_hand="put 'weed' from https://github.com/seaweedfs/seaweedfs/releases/tag/$version on the PATH, then try again"
-    [ "$(uname -sm)" = "Linux x86_64" ] || fail "the pinned build of SeaweedFS is for Linux on x86-64; $by_hand"
-    installer=$(command -v micromamba || command -v mamba || command -v conda) ||
-        fail "the tests need SeaweedFS; install micromamba, mamba or conda, or $by_hand"
     say "installing SeaweedFS $version, which the tests use as an S3 server"
-    try "SeaweedFS $version (conda-forge)" "$installer" create -q -y -p "$prefix" \
-        --override-channels -c conda-forge "seaweedfs=$version=$build"
+    platform=$(uname -sm | tr 'A-Z ' 'a-z_' | sed 's/x86_64/amd64/; s/aarch64/arm64/')
+    if [ "$platform" = linux_amd64 ] && installer=$(command -v micromamba || command -v mamba || command -v conda); then
+        try "SeaweedFS (conda-forge)" "$installer" create -q -y -p "$prefix" \
+            --override-channels -c conda-forge "seaweedfs=$version=hfc2019e_0"
+    else
+        mkdir -p "$prefix/bin"
+        try "SeaweedFS (from its release page, because micromamba is missing or has no such build)" curl -fsSL \
+            -o "$prefix/release.tar.gz" "https://github.com/seaweedfs/seaweedfs/releases/download/$version/$platform.tar.gz"
+        tar -xzf "$prefix/release.tar.gz" -C "$prefix/bin" weed
+    fi
+    touch "$prefix/version-$version"
 }
 
 command -v redis-server >/dev/null 2>&1 || apt_install "which the tests use as a claim store" redis-server
