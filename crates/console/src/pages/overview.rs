@@ -6,7 +6,7 @@ use maud::{Markup, Render, html};
 
 use super::destinations::{self, Destination};
 use super::{parked, setup};
-use crate::client::{Problem, Result};
+use crate::client::Result;
 use crate::model::{Activity, Backlog, Health, LatestResults, List, ParkedKey, Queue, Tenant};
 use crate::view::chart::{Chart, Series, queue_gauge};
 use crate::view::components::{badge, empty, gaps, notice};
@@ -241,19 +241,26 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
         None => (None, Some(visit.get::<Queue>("/queue").await?)),
     };
     let period = visit.fields.get("period").unwrap_or("hour");
-    let activity: Result<Activity> = visit
-        .get(&with_query("/activity", &[("period", period)]))
-        .await;
     // A store that has just failed is not asked again, because each call may wait for a timeout.
-    let health = match &activity {
-        Ok(_) => visit.get("/health").await,
-        Err(problem) => Err(problem.clone()),
+    let history = async {
+        let activity: Result<Activity> = visit
+            .get(&with_query("/activity", &[("period", period)]))
+            .await;
+        let health: Result<Health> = match &activity {
+            Ok(_) => visit.get("/health").await,
+            Err(problem) => Err(problem.clone()),
+        };
+        (activity, health)
     };
-    let backlogs = visit.get("/backlogs").await;
-    let keys = match &backlogs {
-        Ok(_) => visit.get(&format!("/parked?limit={MAX_SHOWN}")).await,
-        Err(problem) => Err(Problem::clone(problem)),
+    let parking = async {
+        let backlogs: Result<List<Backlog>> = visit.get("/backlogs").await;
+        let keys: Result<List<ParkedKey>> = match &backlogs {
+            Ok(_) => visit.get(&format!("/parked?limit={MAX_SHOWN}")).await,
+            Err(problem) => Err(problem.clone()),
+        };
+        (backlogs, keys)
     };
+    let ((activity, health), (backlogs, keys)) = tokio::join!(history, parking);
     let has_traffic = |Activity { total, .. }: &Activity| {
         total.accepted + total.duplicate + total.rejected + total.delivered + total.failed > 0
     };
