@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use hookgate_message::Message;
-use hookgate_payloads::{PayloadError, PayloadStore};
+use hookgate_payloads::{KEPT_ATTRIBUTE, PayloadError, PayloadStore};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::Processor;
@@ -93,10 +93,17 @@ impl<D, P> Processor<D, P> {
         self.large.as_ref().map(|large| Arc::clone(&large.kept))
     }
 
+    /// Returns whether an event has a kept body that this worker cannot copy. Records must not share one, because the first
+    /// delivery deletes it.
+    pub(super) fn cannot_copy(&self, event: &Event) -> bool {
+        self.large.is_none() && event.attribute(KEPT_ATTRIBUTE).is_some()
+    }
+
     /// Returns an event as a new backlog entry or parked event must hold it.
     pub(crate) async fn keep<'a>(&self, event: &'a Event) -> Result<Cow<'a, Event>, KeepError> {
         match self.large.as_ref().filter(|_| event.is_large()) {
             Some(large) => Box::pin(large.kept.keep(event)).await.map(Cow::Owned),
+            None if self.cannot_copy(event) => Err(PayloadError::NotConfigured.into()),
             None => Ok(Cow::Borrowed(event)),
         }
     }

@@ -5,9 +5,11 @@
 
 use std::sync::Arc;
 
+use hookgate_payloads::PayloadError;
+
 use super::attempts::Origin;
 use super::backlog::dispatch::DispatchMode;
-use super::delivery::DeliveryResult;
+use super::delivery::{DeliveryResult, unattempted};
 use super::{Processor, WorkError, WorkLease, report_failed_again};
 use crate::destination::Deliver;
 use crate::event::Event;
@@ -30,6 +32,10 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         lookup.done.extend(parked.done.iter().cloned());
         lookup.done.sort_unstable();
         lookup.done.dedup();
+        if self.cannot_copy(event) {
+            let failed = unattempted(PayloadError::NotConfigured.to_string());
+            return self.fail_again(parked, failed, lookup.done, &**hold).await;
+        }
         if let Some(at) = Box::pin(self.hold_or_discard(event, &lookup, hold)).await? {
             return self.unpark(&parked, &at, &**hold).await;
         }

@@ -1,6 +1,11 @@
 //! A backlog entry or parked record has its own copy of a large body, which is deleted with it.
 
+use hookgate_tests::raw;
+
 use super::*;
+
+const OTHER: &str =
+    "\ntenants.acme.destinations.other = { url = '@APPLICATION@other', allow_private = true }";
 
 /// Starts a gateway and parks the large event `a1`. The application accepts events afterwards.
 pub(super) async fn with_parked_event() -> (Site, Gateway) {
@@ -51,4 +56,52 @@ async fn dropping_or_skipping_a_parked_event_deletes_its_copy() {
         site.run(command).await;
         site.holds("kept", 0).await;
     }
+}
+
+#[tokio::test]
+async fn a_worker_without_the_store_does_not_share_a_copy_between_backlogs() {
+    let unrouted = DELIVER.replace("{ to =", "{ source = 'github', to =");
+    let site = Site::new(&[DIRECTORY, SMALL_QUEUE, &unrouted]).await;
+    let gateway = site.serve().await;
+    accept(&gateway, &large_event("a1")).await;
+    dequeued(&gateway).await;
+    site.expire_large_objects();
+    let both = DELIVER.replace("['app']", "['app', 'other']") + OTHER;
+    let gateway = site.restart(gateway, &[&both]).await;
+    site.try_run("parked replay --all").await;
+    site.prints("parked show", "no payload store is configured")
+        .await;
+    let _gateway = site.restart(gateway, &[DIRECTORY, &both]).await;
+    site.run("destinations pause acme/other").await;
+    let _replay = site.command("parked replay --all").spawn().unwrap();
+    site.receives(&large_event("a1"), 1).await;
+    site.holds("kept", 1).await;
+    site.run("destinations resume acme/other").await;
+    site.receives(&large_event("a1"), 2).await;
+    site.holds("kept", 0).await;
+}
+
+#[tokio::test]
+async fn the_api_reports_the_size_of_a_parked_large_body() {
+    let ((site, gateway), key) = (with_parked_event().await, "0123456789abcdef".repeat(4));
+    fs::write(site.path().join("admin.key"), &key).unwrap();
+    fs::write(
+        site.path().join("encryption.key"),
+        "fedcba9876543210".repeat(4),
+    )
+    .unwrap();
+    let api = "api = { listen = '127.0.0.1:0', admin_token = 'file:admin.key', encryption_keys = ['file:encryption.key'] }";
+    let gateway = site.restart(gateway, &[DIRECTORY, DELIVER, api]).await;
+    let request = raw::request(
+        "GET",
+        "/api/v1/tenants/acme/parked?key=acme.events.a",
+        &[("Authorization", &format!("Bearer {key}"))],
+        b"",
+    );
+    let answer = raw::exchange(gateway.api.unwrap(), &request).await.unwrap();
+    let page: serde_json::Value = serde_json::from_slice(answer.body.as_ref()).unwrap();
+    assert_eq!(
+        page["items"][0]["events"][0]["large_body_bytes"], 50_002,
+        "{page}"
+    );
 }
