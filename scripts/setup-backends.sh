@@ -19,17 +19,16 @@ install_seaweedfs() {
         say "using $(command -v weed) as the S3 server; the tests are written for SeaweedFS $version"
         return
     fi
+    [ "$(uname -sm)" = "Linux x86_64" ] || fail "install SeaweedFS $version, so that 'weed' is on the PATH, then try again"
     say "installing SeaweedFS $version, which the tests use as an S3 server"
-    platform=$(uname -sm | tr 'A-Z ' 'a-z_' | sed 's/x86_64/amd64/; s/aarch64/arm64/')
-    if [ "$platform" = linux_amd64 ] && installer=$(command -v micromamba || command -v mamba || command -v conda); then
-        try "SeaweedFS (conda-forge)" "$installer" create -q -y -p "$prefix" \
-            --override-channels -c conda-forge "seaweedfs=$version=hfc2019e_0"
-    else
-        mkdir -p "$prefix/bin"
-        try "SeaweedFS (from its release page, because micromamba is missing or has no such build)" curl -fsSL \
-            -o "$prefix/release.tar.gz" "https://github.com/seaweedfs/seaweedfs/releases/download/$version/$platform.tar.gz"
-        tar -xzf "$prefix/release.tar.gz" -C "$prefix/bin" weed
-    fi
+    { command -v unzip && command -v zstd; } >/dev/null || apt_install "which unpack SeaweedFS" unzip zstd
+    # conda-forge's package is a ZIP archive with one statically linked program, so it needs no conda.
+    mkdir -p "$prefix"
+    try SeaweedFS curl -fsSL -o "$prefix/package.zip" "https://conda.anaconda.org/conda-forge/linux-64/seaweedfs-$version-hfc2019e_0.conda"
+    echo "9267bfd6eaa3b3c0fd8278f28cca98b8f63c8593b1ab02b309aad26043445288  $prefix/package.zip" | sha256sum -c --quiet ||
+        fail "the SeaweedFS package has the wrong checksum"
+    unzip -p "$prefix/package.zip" 'pkg-*' | tar --zstd -x -C "$prefix" bin/weed
+    rm "$prefix/package.zip"
     touch "$prefix/version-$version"
 }
 
