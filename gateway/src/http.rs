@@ -45,12 +45,8 @@ pub use ingress::{Ingress, route};
 
 /// The maximum number of concurrent streams on an HTTP/2 connection.
 const MAX_STREAMS: u32 = 128;
-/// The HTTP/2 flow control window of a connection, in bytes. It is small because buffered data is not charged to the
-/// memory budget. Most bodies are read immediately, and half of this window in transit is enough for 2 MB/s at a
-/// round-trip time of 100 ms.
-const CONNECTION_WINDOW: u32 = 512 << 10;
-/// The HTTP/2 flow control window of one stream, in bytes. It is smaller than the connection's window, so that a stream
-/// that is not being read cannot block the others.
+/// The HTTP/2 flow control window of one stream, in bytes. It is small because buffered data is usually not charged to the
+/// memory budget. Most bodies are read immediately, and this much in transit is enough for 2 MB/s at a round-trip time of 100 ms.
 const STREAM_WINDOW: u32 = 256 << 10;
 
 /// The size, time and concurrency limits of a listener.
@@ -162,6 +158,12 @@ pub trait RequestHandler: Send + Sync + 'static {
     /// Whether each request has the client's [`IpAddr`] among its extensions, which costs an allocation.
     const NEEDS_PEER: bool = false;
 
+    /// Returns how many streams of an HTTP/2 connection may remain unread for long. The connection's flow control window has
+    /// room for them, so that they cannot block the others.
+    fn max_waiting_streams(&self) -> u32 {
+        1
+    }
+
     /// Responds to a request. `connection` tracks how much of the memory budget the request's connection uses.
     fn handle(
         self: &Arc<Self>,
@@ -182,7 +184,7 @@ pub async fn serve<H: RequestHandler>(
     let most = limits.max_connections.min(Semaphore::MAX_PERMITS);
     let server = Arc::new(ConnectionServer {
         http1: http1(&limits),
-        http2: http2(&limits),
+        http2: http2(&limits, handler.max_waiting_streams()),
         tls,
         limits,
         places: Arc::new(Semaphore::new(most)),
@@ -251,7 +253,7 @@ fn http1(limits: &ConnectionLimits) -> http1::Builder {
     builder
 }
 
-fn http2(limits: &ConnectionLimits) -> http2::Builder<TokioExecutor> {
+fn http2(limits: &ConnectionLimits, waiting: u32) -> http2::Builder<TokioExecutor> {
     let mut builder = http2::Builder::new(TokioExecutor::new());
     let header_bytes = u32::try_from(limits.max_header_bytes).unwrap_or(u32::MAX);
     builder
@@ -259,7 +261,7 @@ fn http2(limits: &ConnectionLimits) -> http2::Builder<TokioExecutor> {
         .max_concurrent_streams(MAX_STREAMS)
         .max_header_list_size(header_bytes)
         // Limits the unread data that a client may send across all streams of a connection.
-        .initial_connection_window_size(CONNECTION_WINDOW)
+        .initial_connection_window_size((waiting + 1) * STREAM_WINDOW)
         .initial_stream_window_size(STREAM_WINDOW)
         .max_send_buf_size(64 << 10)
         // Disconnects a client that opens and resets streams faster than the server accepts them (CVE-2023-44487).

@@ -70,7 +70,8 @@ use crate::telemetry::{SharedTelemetry, target};
 use crate::tenants::{SameIdPolicy, Source, Tenants};
 use detached::DetachOnDrop;
 use identify::AuthenticatedDelivery;
-use offload::{OffloadPool, blocking};
+use large::CopyBudget;
+use offload::OffloadPool;
 use outages::BackendOutages;
 use settler::PendingSettlements;
 use singleflight::{FlightRole, LeaderGuard, LeaderHandle, LeaderId, LeaderProgress, SingleFlight};
@@ -107,6 +108,9 @@ pub struct Gateway<B> {
     /// The store for large bodies and the spill, if there is one.
     pub payloads: Option<Arc<PayloadStore>>,
     spill: SpillIndex,
+    /// A body may need both kinds of copy, so one budget for both could deadlock.
+    base64_copies: CopyBudget,
+    spill_copies: CopyBudget,
     recent: RecentBodies,
     /// The per-source rate limit on handshakes (a provider's endpoint verification requests), which anyone can send.
     handshakes: DefaultKeyedRateLimiter<(Name, Name)>,
@@ -215,6 +219,8 @@ impl<B: Backend> Gateway<B> {
             history,
             payloads: None,
             spill: SpillIndex::default(),
+            base64_copies: CopyBudget::default(),
+            spill_copies: CopyBudget::default(),
             recent: RecentBodies::default(),
             handshakes: RateLimiter::keyed(HANDSHAKES),
             tenants: ArcSwap::default(),
@@ -299,19 +305,11 @@ impl<B: Backend> Gateway<B> {
             delivery,
             event,
             verified,
-            arrived: if is_large { Instant::now() } else { arrived },
+            arrived,
             hold,
         };
         let identified = if is_large {
-            let (gateway, source) = (Arc::clone(self), Arc::clone(source));
-            let identify = move || {
-                gateway.identify(
-                    &source,
-                    source.state.as_ref().map_err(|_| Outcome::Unavailable)?,
-                    authenticated,
-                )
-            };
-            Box::pin(blocking(identify)).await.flatten()
+            Box::pin(self.identify_large(source, authenticated)).await
         } else {
             self.identify(source, ready, authenticated)
         };

@@ -11,6 +11,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use hookgate_process::directory::create_private_directory;
 use hookgate_process::failpoint;
+use hookgate_process::priority::lower_if_large;
 use tokio::sync::Semaphore;
 
 use crate::objects::{KEPT, LARGE, ListedObject, Objects, SPILL};
@@ -212,8 +213,10 @@ impl Directory {
 #[async_trait]
 impl Objects for Directory {
     async fn put(&self, key: &str, bytes: Bytes) -> io::Result<()> {
-        self.blocking(key, move |this, key| this.write(key, &bytes))
-            .await
+        self.blocking(key, move |this, key| {
+            lower_if_large(bytes.len(), || this.write(key, &bytes))
+        })
+        .await
     }
 
     async fn get(&self, key: &str, limit: usize) -> io::Result<Option<Bytes>> {

@@ -5,6 +5,7 @@
 use bytes::Bytes;
 use data_encoding::HEXLOWER;
 use hookgate_message::{MAX_LARGE_BODY, Message, ObjectDigest, ObjectLocation, attribute};
+use hookgate_process::priority::lower_if_large;
 use ring::digest::{SHA256, digest};
 
 use crate::error::PayloadError;
@@ -93,7 +94,11 @@ impl PayloadStore {
 
     async fn verified(&self, key: String, object: &ObjectDigest) -> Result<Bytes, PayloadError> {
         let body = self.get(&key, object.size).await?;
-        match tokio::task::spawn_blocking(move || (sha256_hex(&body), body)).await {
+        match tokio::task::spawn_blocking(move || {
+            (lower_if_large(body.len(), || sha256_hex(&body)), body)
+        })
+        .await
+        {
             Ok((sha256, body)) if sha256 == object.sha256 => Ok(body),
             Ok(_) => Err(PayloadError::Altered(key)),
             Err(error) => Err(self.location().failure("verify", &error.into())),

@@ -9,6 +9,7 @@
 //! | [`directory`] | data directories that other users cannot access |
 //! | [`limits`] | the limit on open files |
 //! | [`outage`] | limits the log lines about a failing backend |
+//! | [`priority`] | a lower scheduling priority for work on large bodies |
 //! | [`failpoint`] | named points at which tests stop or kill the process |
 //! | [`shell`] | the `completions` and `man` commands |
 
@@ -19,5 +20,6 @@ pub mod failpoint;
 pub mod limits;
 pub mod log;
 pub mod outage;
+pub mod priority;
 pub mod shell;
 pub mod signals;

@@ -12,9 +12,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use dashmap::DashMap;
-use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use super::ConnectionLimits;
+use super::{ConnectionLimits, STREAM_WINDOW};
 use crate::pressure::LocalLoad;
 
 /// One source may use a quarter of the budget, so that two flooded sources leave half for the others.
@@ -48,8 +48,8 @@ pub struct MemoryAccount {
     requests: Usage,
     /// The room for large bodies, with one permit for each byte.
     large: OnceLock<Arc<Semaphore>>,
-    /// Held while a large body on this connection waits.
-    waiting: Mutex<()>,
+    /// One permit for each large body that may wait on this connection.
+    waiting: OnceLock<Semaphore>,
 }
 
 /// The maximum bytes and requests for one [`MemoryAccount`].
@@ -143,10 +143,17 @@ impl BudgetShare {
     }
 
     /// Waits for room for a large body, and adds its size to the share. The source's small deliveries keep their room.
-    pub async fn reserve_large(&mut self, bytes: usize) -> Option<()> {
-        let ([all, source, connection], most) = (&self.parts, self.budget.most);
-        // Two HTTP/2 streams that are not being read would use up the flow control window of their connection.
-        let _waiting = connection.waiting.try_lock().ok()?;
+    /// Fails if `max_waiting` bodies of the connection are waiting already.
+    pub async fn reserve_large(&mut self, bytes: usize, max_waiting: u32) -> Option<()> {
+        let connection = Arc::clone(&self.parts[2]);
+        let waiting = connection
+            .waiting
+            .get_or_init(|| Semaphore::new(max_waiting as usize));
+        let is_first = waiting.available_permits() == max_waiting as usize;
+        let _waiting = waiting.try_acquire().ok()?;
+        // Further ones are HTTP/2 streams, each of which buffers its flow control window while it waits.
+        (is_first || self.grow_to(self.bytes + STREAM_WINDOW as usize)).then_some(())?;
+        let ([all, source, _], most) = (&self.parts, self.budget.most);
         let acquire = |account: &MemoryAccount, limit: usize| {
             let room = account
                 .large
@@ -225,7 +232,7 @@ mod tests {
         let budget = budget(40_000, 100);
         let reserve = |source| {
             let mut share = share(&budget, source, &Arc::default()).unwrap();
-            share.reserve_large(9000).now_or_never()?.unwrap();
+            share.reserve_large(9000, 1).now_or_never()?.unwrap();
             Some(share)
         };
         let held = ["a", "a", "b", "c"].map(reserve);

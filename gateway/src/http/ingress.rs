@@ -24,6 +24,7 @@ use crate::outcome::{HttpResponse, Outcome};
 use crate::pipeline::Gateway;
 use crate::telemetry::Step;
 use crate::tenants::Source;
+use body::ReadPacer;
 use early_reject::EarlyReject;
 
 /// The request handler of the listener that providers send webhooks to.
@@ -31,6 +32,7 @@ pub struct Ingress<B> {
     gateway: Arc<Gateway<B>>,
     limits: ConnectionLimits,
     budget: Arc<MemoryBudget>,
+    pacer: ReadPacer,
     /// Set if the management API defines tenants.
     follower: Option<Follower>,
 }
@@ -80,6 +82,7 @@ impl<B: Backend> Ingress<B> {
             gateway,
             limits,
             budget,
+            pacer: ReadPacer::default(),
             follower: None,
         }
     }
@@ -226,6 +229,14 @@ fn size(head: &Parts) -> usize {
 
 impl<B: Backend> RequestHandler for Ingress<B> {
     type Body = ResponseBody;
+
+    fn max_waiting_streams(&self) -> u32 {
+        if self.gateway.payloads.is_some() {
+            64
+        } else {
+            1
+        }
+    }
 
     async fn handle(
         self: &Arc<Self>,

@@ -6,14 +6,18 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hookgate_message::ObjectDigest;
+use hookgate_message::{MAX_LARGE_BODY, MAX_MESSAGE, ObjectDigest, is_queue_text};
 use hookgate_payloads::sha256_hex;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
+use super::identify::AuthenticatedDelivery;
+use super::offload::blocking;
 use super::{Gateway, PendingEvent, PreparedMessage};
 use crate::backend::Backend;
 use crate::delivery::Message;
 use crate::failpoint;
 use crate::outcome::Outcome;
+use crate::tenants::Source;
 
 /// An upper bound on the size of a message's attributes, apart from the path and the query.
 const ATTRIBUTES: usize = 96 << 10;
@@ -23,6 +27,25 @@ const GROWTH: usize = 256;
 
 /// The time that is added to the response deadline for each MiB of an object.
 const UPLOAD_PER_MIB: Duration = Duration::from_millis(200);
+
+/// Limits the large bodies that have a second copy in memory to the size of one maximum body.
+pub(super) struct CopyBudget(Arc<Semaphore>);
+
+impl Default for CopyBudget {
+    fn default() -> Self {
+        Self(Arc::new(Semaphore::new(MAX_LARGE_BODY)))
+    }
+}
+
+impl CopyBudget {
+    /// Waits for room to copy a body. A small body needs none.
+    pub(super) async fn reserve(&self, bytes: usize) -> Option<OwnedSemaphorePermit> {
+        let permits = u32::try_from(bytes.min(MAX_LARGE_BODY))
+            .ok()
+            .filter(|_| bytes > MAX_MESSAGE)?;
+        Arc::clone(&self.0).acquire_many_owned(permits).await.ok()
+    }
+}
 
 impl PendingEvent {
     /// Returns the message that the first owner of the event would send, with its whole body.
@@ -35,6 +58,27 @@ impl PendingEvent {
 }
 
 impl<B: Backend> Gateway<B> {
+    /// Identifies the event of a large body on another thread. The response deadline starts once there is memory for its message.
+    pub(super) async fn identify_large(
+        self: &Arc<Self>,
+        source: &Arc<Source>,
+        mut authenticated: AuthenticatedDelivery,
+    ) -> Result<PendingEvent, Outcome> {
+        let body = authenticated.delivery.body.clone();
+        let size = body.len();
+        if !blocking(size, move || is_queue_text(&body)).await? {
+            authenticated.hold =
+                Arc::new((authenticated.hold, self.base64_copies.reserve(size).await));
+        }
+        authenticated.arrived = tokio::time::Instant::now();
+        let (gateway, source) = (Arc::clone(self), Arc::clone(source));
+        blocking(size, move || {
+            let ready = source.state.as_ref().map_err(|_| Outcome::Unavailable)?;
+            gateway.identify(&source, ready, authenticated)
+        })
+        .await?
+    }
+
     /// Builds an event's message ahead of the claim if it may need a pointer.
     pub(super) fn prepare_if_large(&self, work: &mut PendingEvent) {
         let (body, target) = (work.delivery.body.len(), work.delivery.target.len());
@@ -75,5 +119,22 @@ impl<B: Backend> Gateway<B> {
             failpoint::here(failpoint::AFTER_UPLOAD);
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt as _;
+
+    use super::*;
+
+    #[test]
+    fn a_large_copy_waits_for_room_and_a_small_one_does_not() {
+        let budget = CopyBudget::default();
+        let reserve = |bytes| budget.reserve(bytes).now_or_never();
+        let held = reserve(MAX_LARGE_BODY).unwrap();
+        assert!(reserve(MAX_MESSAGE + 1).is_none() && reserve(MAX_MESSAGE).is_some());
+        drop(held);
+        assert!(reserve(MAX_MESSAGE + 1).is_some());
     }
 }

@@ -14,6 +14,7 @@ use std::time::Duration;
 use dashmap::DashMap;
 use hookgate_plugin_host::{CallResult, PluginFault};
 use hookgate_process::log::LogContext;
+use hookgate_process::priority::lower_if_large;
 use http::header::CONTENT_ENCODING;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
@@ -112,7 +113,7 @@ impl OffloadPool {
         };
         let (plugin, setup) = (Arc::clone(&ready.plugin), Arc::clone(&ready.setup));
         let delivery = Arc::clone(delivery);
-        blocking(move || {
+        blocking(delivery.body.len(), move || {
             let handled = plugin.handle(&delivery, &setup);
             drop(place);
             handled
@@ -121,11 +122,13 @@ impl OffloadPool {
     }
 }
 
-/// Runs a computation on a blocking thread, with the current log context.
+/// Runs a computation over `bytes` bytes on a blocking thread, with the current log context.
 pub(super) async fn blocking<T: Send + 'static>(
+    bytes: usize,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, Outcome> {
-    let called = tokio::task::spawn_blocking(LogContext::followed(work)).await;
+    let work = LogContext::followed(work);
+    let called = tokio::task::spawn_blocking(move || lower_if_large(bytes, work)).await;
     called.map_err(|error| match error.try_into_panic() {
         Ok(panic) => resume_unwind(panic),
         // The runtime is shutting down.

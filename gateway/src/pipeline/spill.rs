@@ -88,7 +88,9 @@ impl<B: Backend> Gateway<B> {
             self.payloads.as_ref().ok_or(Outcome::Unavailable)?,
             Arc::clone(self),
         );
-        let (bytes, work) = blocking(move || {
+        let size = work.delivery.body.len();
+        let _copy = self.spill_copies.reserve(size).await;
+        let (bytes, work) = blocking(size, move || {
             // An event that the queue would never take must not get a 2xx.
             gateway.message(&work, &work.first_grant("", 0), true)?;
             Ok((record::encode(&work), work))

@@ -6,6 +6,7 @@ mod burst;
 mod spill;
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -19,8 +20,7 @@ const BUDGET_MIB: u64 = 256;
 /// Small events per second.
 const RATE: u32 = 500;
 const SMALL_LENGTH: usize = 2048;
-const SECONDS_ALONE: u32 = 6;
-const SECONDS_BESIDE: u32 = 14;
+const SECONDS: u32 = 60;
 
 /// Runs the benchmark. The payload directory is created in `parent`, or else beside the queue.
 pub fn measure(program: &str, parent: Option<&str>) -> Result<()> {
@@ -44,34 +44,18 @@ pub fn measure(program: &str, parent: Option<&str>) -> Result<()> {
 
 fn latency(gateway: &Program) -> Result<()> {
     let bursts = burst::prepare();
-    let alone = open_loop::run(small_events(gateway, SMALL_LENGTH, SECONDS_ALONE))?;
-    // Another length makes these events distinct from the earlier ones.
-    let load = small_events(gateway, SMALL_LENGTH + 1, SECONDS_BESIDE);
+    let load = small_events(gateway, SMALL_LENGTH, SECONDS);
     let before = memory_mib(gateway, "VmRSS:")?;
     let (address, end) = (load.address, Instant::now() + load.lasts);
     let sender = std::thread::spawn(move || burst::send_all(address, bursts, end));
-    let mut beside = open_loop::run(load)?;
+    let latencies = open_loop::run(load)?;
     let outcome = sender.join().map_err(|_| "the sender panicked")?;
-    beside.retain_within(&outcome.periods);
-
-    println!(
-        "| small events at {RATE}/s | samples | p50 ms | p99 ms | failed |\n|---|---|---|---|---|"
-    );
-    print_row("alone", &alone);
-    print_row("during a burst", &beside);
-    println!(
-        "\np99 ratio: {:.2}",
-        ms(beside.permille(990)) / ms(alone.permille(990))
-    );
+    print_rounds(&latencies, &outcome.periods);
     let mut statuses = BTreeMap::<String, u32>::new();
     for status in outcome.statuses {
         *statuses.entry(status).or_default() += 1;
     }
     println!("responses to large deliveries: {statuses:?}");
-    for period in outcome.periods {
-        let elapsed = period.end.duration_since(period.start);
-        println!("burst of {} deliveries: {elapsed:.2?}", burst::DELIVERIES);
-    }
     let peak = memory_mib(gateway, "VmHWM:")?;
     let growth = peak.saturating_sub(before);
     println!(
@@ -97,10 +81,41 @@ fn small_events(gateway: &Program, length: usize, seconds: u32) -> Load {
     }
 }
 
-fn print_row(name: &str, latencies: &Latencies) {
-    let [p50, p99] = [500, 990].map(|of_1000| ms(latencies.permille(of_1000)));
-    let (count, failed) = (latencies.count(), latencies.failed);
-    println!("| {name} | {count} | {p50:.2} | {p99:.2} | {failed} |");
+/// Compares each burst with the pause before it. One stall of the disk decides the p99 of a round, so there are several.
+fn print_rounds(latencies: &Latencies, bursts: &[Range<Instant>]) {
+    println!(
+        "| burst of {} | p50 alone | p50 beside | p99 alone | p99 beside | p99 ratio |\n|---|---|---|---|---|---|",
+        burst::DELIVERIES
+    );
+    let print_row = |name: &str, bursts: &[Range<Instant>]| {
+        let pauses: Vec<_> = bursts
+            .iter()
+            .filter_map(|burst| Some(burst.start.checked_sub(burst::PAUSE)?..burst.start))
+            .collect();
+        let both = [latencies.within(&pauses), latencies.within(bursts)];
+        let [p50, p99] =
+            [500, 990].map(|of_1000| both.each_ref().map(|part| ms(part.permille(of_1000))));
+        println!(
+            "| {name} | {:.2} | {:.2} | {:.2} | {:.2} | {:.2} |",
+            p50[0],
+            p50[1],
+            p99[0],
+            p99[1],
+            p99[1] / p99[0]
+        );
+    };
+    for burst in bursts {
+        print_row(
+            &format!("{:.1?}", burst.end.duration_since(burst.start)),
+            std::slice::from_ref(burst),
+        );
+    }
+    print_row("all", bursts);
+    println!(
+        "\nsmall events at {RATE}/s, in ms: {} measured, {} failed",
+        latencies.count(),
+        latencies.failed
+    );
 }
 
 fn memory_mib(gateway: &Program, field: &str) -> Result<u64> {

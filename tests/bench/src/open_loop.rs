@@ -58,10 +58,14 @@ impl Latencies {
             .map_or(Duration::ZERO, |sample| sample.0)
     }
 
-    /// Discards the latencies of the deliveries that were due outside all of the periods.
-    pub fn retain_within(&mut self, periods: &[Range<Instant>]) {
-        self.sorted
-            .retain(|(_, due)| periods.iter().any(|period| period.contains(due)));
+    /// Returns the latencies of the deliveries that were due in one of the periods.
+    pub fn within(&self, periods: &[Range<Instant>]) -> Self {
+        let mut sorted = self.sorted.clone();
+        sorted.retain(|(_, due)| periods.iter().any(|period| period.contains(due)));
+        Self {
+            sorted,
+            failed: self.failed,
+        }
     }
 
     /// Returns the number of measured deliveries.

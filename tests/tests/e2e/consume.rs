@@ -3,7 +3,7 @@
 
 pub mod client;
 mod contract;
-mod documented;
+pub mod documented;
 mod keys;
 mod limits;
 mod python;

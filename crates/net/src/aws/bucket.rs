@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use aws_smithy_types::body::SdkBody;
 use bytes::Bytes;
+use hookgate_process::priority::lower_if_large;
 use http::{Request, Response, StatusCode};
 use http_body_util::BodyExt as _;
 use hyper::body::Body as _;
@@ -97,8 +98,10 @@ impl BucketClient {
                 region: &region,
                 service: S3.kind.name(),
             };
-            sigv4::sign(&mut request, credentials, scope, (S3.signing)())
-                .map_err(|error| error_chain(&*error))?;
+            lower_if_large(request.body().len(), || {
+                sigv4::sign(&mut request, credentials, scope, (S3.signing)())
+                    .map_err(|error| error_chain(&*error))
+            })?;
             Ok((client, request))
         });
         signed

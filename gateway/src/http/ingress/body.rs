@@ -3,17 +3,59 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use hookgate_process::priority::lower_if_large;
 use http_body_util::BodyExt as _;
 use hyper::body::{Body as _, Incoming};
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::Ingress;
 use super::early_reject::EarlyReject;
-use crate::http::ConnectionLimits;
+use crate::backend::Backend;
 use crate::http::budget::BudgetShare;
+use crate::http::{ConnectionLimits, RequestHandler as _};
 
 /// How long a large body waits for room in the memory budget.
 const LARGE_WAIT: Duration = Duration::from_mins(1);
+
+/// How much of a large body must arrive before memory is reserved for the rest.
+const LARGE_START: usize = 64 << 10;
+
+/// How much of a large body is read in one turn.
+const TURN: usize = 256 << 10;
+
+/// Lets large bodies be read in turns, so that the runtime's threads remain free for small deliveries. A turn ends at the
+/// timer's next millisecond, which allows about 100 MiB/s for each core.
+pub(super) struct ReadPacer(Semaphore);
+
+impl Default for ReadPacer {
+    fn default() -> Self {
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        Self(Semaphore::new(cores.div_ceil(2)))
+    }
+}
+
+impl ReadPacer {
+    /// Waits for the next turn, and returns how long that took.
+    async fn wait(&self) -> Duration {
+        let began = Instant::now();
+        let _turn = self.0.acquire().await;
+        sleep(Duration::from_micros(1)).await;
+        began.elapsed()
+    }
+}
+
+/// Returns an empty buffer whose first `used` bytes are mapped. A page fault for a huge page can take milliseconds, which
+/// must not block a runtime thread.
+async fn mapped_buffer(capacity: usize, used: usize) -> Vec<u8> {
+    let mapped = tokio::task::spawn_blocking(move || {
+        let mut buffer = Vec::with_capacity(capacity);
+        lower_if_large(used, || buffer.resize(used, 1));
+        std::hint::black_box(&mut buffer).clear();
+        buffer
+    });
+    mapped.await.unwrap_or_default()
+}
 
 /// Counts a body's bytes as they arrive, because the declared length may be false.
 struct BodyReader {
@@ -51,7 +93,7 @@ impl BodyReader {
     }
 }
 
-impl<B> Ingress<B> {
+impl<B: Backend> Ingress<B> {
     /// Reads a body. One that arrives in a single frame is not copied.
     pub(super) async fn read(
         &self,
@@ -72,7 +114,8 @@ impl<B> Ingress<B> {
         while let Some(data) = reader.next(self.due(begun, reader.read)).await? {
             let read = first.len() + all.len();
             let holds = self.capacity(read, all.capacity(), data.len());
-            let must_wait = reader.read > self.limits.max_body || (is_large && share.is_crowded());
+            let must_wait = reader.read > self.limits.max_body
+                || (is_large && (reader.read >= LARGE_START || share.is_crowded()));
             if must_wait || !share.grow_to(head + holds) {
                 return match must_wait || is_large {
                     true => {
@@ -110,25 +153,31 @@ impl<B> Ingress<B> {
                 .unwrap_or(reader.max_body),
             reader.read,
         );
-        timeout(LARGE_WAIT, share.reserve_large(size))
-            .await
-            .ok()
-            .flatten()
-            .ok_or(EarlyReject::NoRoom { read })?;
-        let (mut all, begun) = (Vec::with_capacity(size), Instant::now());
+        timeout(
+            LARGE_WAIT,
+            share.reserve_large(size, self.max_waiting_streams()),
+        )
+        .await
+        .ok()
+        .flatten()
+        .ok_or(EarlyReject::NoRoom { read })?;
+        let mut all = mapped_buffer(size, reader.announced.map_or(0, |_| size)).await;
+        let (mut begun, mut turn_ends) = (Instant::now(), TURN);
         for part in start {
             all.extend_from_slice(&part);
         }
         // Others may be waiting for the room, so each MiB has only a tenth of the body timeout. The first has three tenths.
-        let due = |bytes: usize| {
-            begun
-                + self.limits.body_timeout / 10
-                    * u32::try_from(3 + (bytes >> 20)).unwrap_or(u32::MAX)
+        let allowed = |bytes: usize| {
+            self.limits.body_timeout / 10 * u32::try_from(3 + (bytes >> 20)).unwrap_or(u32::MAX)
         };
-        while let Some(data) = reader.next(due(reader.read - read)).await? {
+        while let Some(data) = reader.next(begun + allowed(reader.read - read)).await? {
             all.extend_from_slice(&data);
-            // A fast sender would otherwise keep this thread from other connections.
-            tokio::task::yield_now().await;
+            if all.len() >= turn_ends {
+                turn_ends = all.len() + TURN;
+                begun += self.pacer.wait().await;
+            } else {
+                tokio::task::yield_now().await;
+            }
         }
         Ok(all.into())
     }

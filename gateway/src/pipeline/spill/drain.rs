@@ -154,9 +154,11 @@ impl<B: Backend> SpillDrain<B> {
         let Ok(objects) = self.store.list(SPILL).await else {
             return false;
         };
-        blocking(move || gateway.spill.add_listed(&objects, before, is_first))
-            .await
-            .is_ok()
+        blocking(0, move || {
+            gateway.spill.add_listed(&objects, before, is_first);
+        })
+        .await
+        .is_ok()
     }
 
     /// Looks for the events of other gateways, for at most a tenth of the time.
@@ -274,7 +276,7 @@ impl<B: Backend> SpillDrain<B> {
         let (key, gateway, names) = (entry.key(names), Arc::clone(&self.gateway), names.clone());
         let event = match object.bytes {
             Ok(bytes) => {
-                blocking(move || {
+                blocking(bytes.len(), move || {
                     SpillRecord::decode(bytes)?
                         .into_event(names, &gateway)
                         .ok_or(RecordFault::Damaged)

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use ring::hmac;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpStream;
+use tokio::net::TcpSocket;
 use tokio::task::JoinSet;
 
 use crate::decision::{SIGNATURE, native_key};
@@ -16,10 +16,13 @@ use crate::decision::{SIGNATURE, native_key};
 /// The number of concurrent deliveries in a burst.
 pub const DELIVERIES: u32 = 32;
 /// Each burst leaves 800 MB in the payload directory.
-const MAX_BURSTS: u32 = 3;
+const MAX_BURSTS: u32 = 5;
 const TEXT_LENGTH: usize = 25_000_000;
-/// The pause before each burst. The first one covers the warm-up of the small events.
-const PAUSE: Duration = Duration::from_secs(1);
+/// The pause before each burst, in which the small events are measured alone.
+pub const PAUSE: Duration = Duration::from_secs(4);
+/// A provider's socket buffers are on its own machine. With the default size, the sender would start each burst by filling
+/// 128 MiB of them on the gateway's cores.
+const SEND_BUFFER: u32 = 64 << 10;
 
 /// A request's head, the shared start of its body, and the end of its body.
 pub type RequestParts = [Bytes; 3];
@@ -60,7 +63,7 @@ pub fn prepare() -> Vec<Vec<RequestParts>> {
         .collect()
 }
 
-/// Sends one burst after another. No burst starts after `end`.
+/// Sends one burst after another. No burst starts shortly before `end`.
 #[tokio::main(flavor = "current_thread")]
 pub async fn send_all(
     address: SocketAddr,
@@ -69,11 +72,11 @@ pub async fn send_all(
 ) -> BurstResults {
     let mut results = BurstResults::default();
     for burst in bursts {
-        tokio::time::sleep(PAUSE).await;
-        let began = Instant::now();
-        if began > end {
+        if Instant::now() + 2 * PAUSE > end {
             break;
         }
+        tokio::time::sleep(PAUSE).await;
+        let began = Instant::now();
         let running: JoinSet<_> = burst
             .into_iter()
             .map(|parts| send(address, parts))
@@ -89,7 +92,9 @@ pub async fn send_all(
 }
 
 async fn send(address: SocketAddr, parts: RequestParts) -> io::Result<String> {
-    let mut stream = TcpStream::connect(address).await?;
+    let socket = TcpSocket::new_v4()?;
+    socket.set_send_buffer_size(SEND_BUFFER)?;
+    let mut stream = socket.connect(address).await?;
     stream.set_nodelay(true)?;
     for part in parts {
         // The gateway may respond and close the connection before it has read the body.

@@ -98,16 +98,16 @@ async fn the_consumer_on_the_library_handles_each_order_once() {
 }
 
 /// Copies the TypeScript consumer next to the installed `node_modules`, so that Node finds its packages.
-fn typescript() -> (PathBuf, String) {
+pub fn typescript(name: &str) -> (PathBuf, String) {
     let packages = installed("node/node_modules");
-    let beside = packages.with_file_name("consume.mts");
+    let beside = packages.with_file_name(name);
     std::fs::copy(TYPESCRIPT, &beside).expect("a copy");
     (packages, beside.display().to_string())
 }
 
 #[tokio::test]
 async fn the_consumer_in_typescript_fits_its_types_and_does_what_the_page_says() {
-    let (packages, consumer) = typescript();
+    let (packages, consumer) = typescript("consume.mts");
     let checked = Command::new("node")
         .arg(packages.join("typescript/bin/tsc"))
         .args("--noEmit --strict --skipLibCheck --target es2022 --types node".split(' '))

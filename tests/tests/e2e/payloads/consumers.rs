@@ -2,6 +2,7 @@
 
 use super::backends::{embedded_queue, output_of, python};
 use super::*;
+use crate::consume::documented::typescript;
 
 const EXAMPLE: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
@@ -75,4 +76,33 @@ async fn the_example_consumer_in_python_fetches_text_and_binary_bodies() {
         );
         assert!(line.ends_with(&end), "{line:.200}");
     }
+}
+
+#[tokio::test]
+async fn the_example_consumer_in_typescript_leaves_a_large_event_in_the_queue() {
+    let site = Site::new(&[DIRECTORY, SMALL_QUEUE, LISTEN]).await;
+    let gateway = site.serve().await;
+    accept(&gateway, &large_event("a1")).await;
+    let ((packages, consumer), output) = (typescript("large.mts"), site.path().join("output"));
+    let _consumer = tokio::process::Command::new("node")
+        .arg("--import")
+        .arg(packages.join("tsx/dist/loader.mjs"))
+        .arg(consumer)
+        .envs(site::ENVIRONMENT)
+        .env("QUEUE_URL", embedded_queue(&gateway).url)
+        .env(
+            "AWS_ENDPOINT_URL_SQS",
+            format!("http://{}", gateway.queue.unwrap()),
+        )
+        .stderr(fs::File::create(&output).unwrap())
+        .kill_on_drop(true)
+        .spawn()
+        .unwrap();
+    until("it reports the event", async || {
+        fs::read_to_string(&output)
+            .unwrap()
+            .contains("this is a large event")
+    })
+    .await;
+    assert_eq!(queued(&gateway).await, ["a1"]);
 }

@@ -4,7 +4,11 @@ use std::pin::pin;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use hookgate_tests::http_server::MockServer;
 use hookgate_tests::raw;
+use http_body_util::Full;
+use hyper::client::conn::http2;
+use hyper_util::rt::{TokioExecutor, TokioIo};
 
 use super::*;
 
@@ -54,4 +58,60 @@ async fn a_burst_of_twice_the_memory_budget_is_accepted_within_the_budget() {
     assert!(peak - before < 32 * MIB, "from {before} to {peak} bytes");
     site.holds("spill", 0).await;
     assert_eq!(queued(&gateway).await.len(), 34);
+}
+
+#[tokio::test]
+async fn large_bodies_on_one_http2_connection_wait_for_memory_together() {
+    let site = Site::new(&[DIRECTORY, "server.memory_budget = '32MiB'"]).await;
+    let gateway = site.serve().await;
+    let stream = tokio::net::TcpStream::connect(gateway.ingress)
+        .await
+        .unwrap();
+    let (mut sender, connection) = http2::handshake(TokioExecutor::new(), TokioIo::new(stream))
+        .await
+        .unwrap();
+    tokio::spawn(connection);
+    let responses = (0..8).map(|n| {
+        let signed = github(&format!("a{n}"), 3 * MIB);
+        let request = http::Request::post(format!("http://localhost{}", signed.target));
+        let request = signed
+            .headers
+            .iter()
+            .fold(request, |request, (name, value)| {
+                request.header(name, value)
+            });
+        sender.send_request(request.body(Full::new(signed.body)).unwrap())
+    });
+    for response in join_all(responses).await {
+        assert_eq!(response.unwrap().status(), 202);
+    }
+}
+
+#[tokio::test]
+async fn a_destination_that_hangs_holds_only_half_of_the_workers_memory() {
+    let hanging = MockServer::start(|_| None).await.unwrap();
+    let settings = DELIVER.replace(
+        "{ to =",
+        "{ source = 'events', to = ['slow'] }, { source = 'github', to =",
+    );
+    let slow = format!(
+        "tenants.acme.destinations.slow = {{ url = 'http://{}/', allow_private = true, timeout = '10m' }}",
+        hanging.address
+    );
+    let site = Site::new(&[
+        DIRECTORY,
+        &settings,
+        &slow,
+        "worker.max_bytes = '8MiB'\ntenants.acme.sources.events.max_body = '2MiB'",
+    ])
+    .await;
+    let gateway = site.serve().await;
+    for id in ["a1", "b1", "c1", "d1", "e1"] {
+        accept(&gateway, &event(id, id.repeat(MIB).as_bytes())).await;
+    }
+    until("two attempts hang", async || hanging.requests().len() >= 2).await;
+    let other = github("f1", 2 * MIB);
+    accept(&gateway, &other).await;
+    site.receives(&other, 1).await;
+    assert_eq!(hanging.requests().len(), 2);
 }

@@ -151,3 +151,15 @@ async fn an_event_that_cannot_be_spilled_is_queued_unless_it_would_overtake_its_
     assert!(matches!(rig.deliver("b").await, Outcome::Accepted(_)));
     assert_eq!(rig.messages().len(), 1);
 }
+
+#[tokio::test]
+async fn an_event_that_may_have_been_sent_without_a_claim_is_a_possible_duplicate() {
+    let (mut rig, _directory) = spilling();
+    rig.policy.claim_outage = ClaimOutage::Forward;
+    let throttles = &rig.gateway.backend.throttles;
+    throttles.store(usize::MAX, Ordering::SeqCst);
+    rig.spill_after(0, "a").await;
+    throttles.store(0, Ordering::SeqCst);
+    let _drain = rig.start_draining().await;
+    assert_eq!(rig.drained().await, ["a 0 possible-duplicate spilled"]);
+}
