@@ -146,12 +146,11 @@ impl Envelope<'_> {
             context.insert("generation".into(), self.generation.into());
             context.insert("effect".into(), self.effect.as_str().into());
             if let Some(serde_json::Value::Array(flags)) = context.get_mut("flags") {
-                flags.extend(
-                    added
-                        .into_iter()
-                        .filter(|(is_set, _)| *is_set)
-                        .map(|(_, flag)| flag.into()),
-                );
+                for (is_set, flag) in added {
+                    if is_set && !flags.iter().any(|known| known == flag) {
+                        flags.push(flag.into());
+                    }
+                }
             }
         });
         message
