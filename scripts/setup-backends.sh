@@ -36,10 +36,13 @@ command -v redis-server >/dev/null 2>&1 || apt_install "which the tests use as a
 ls /usr/lib/postgresql/*/bin/initdb >/dev/null 2>&1 || command -v initdb >/dev/null 2>&1 ||
     apt_install "which the tests use as a database" postgresql
 PATH=$PATH:/usr/sbin command -v pgbouncer >/dev/null 2>&1 || apt_install "which the tests use as a connection pooler" pgbouncer
+PATH=$PATH:/usr/sbin command -v nginx >/dev/null 2>&1 || apt_install "which the tests use as a reverse proxy" nginx-light
+PATH=$PATH:/usr/sbin command -v haproxy >/dev/null 2>&1 || apt_install "which the tests use as a load balancer" haproxy
+command -v pebble-challtestsrv >/dev/null 2>&1 || apt_install "which the tests use as an ACME server" pebble
 command -v git >/dev/null 2>&1 || apt_install "which the tests of the CI scripts use" git
 command -v curl >/dev/null 2>&1 || apt_install "which the tests of S3 and of the onboarding guide use" curl
 command -v openssl >/dev/null 2>&1 || apt_install "which the test of the onboarding guide uses" openssl
-pip_install tests/requirements.txt "$target/venv" "the AWS emulator, DuckDB and the Python example consumer's dependencies"
+pip_install tests/requirements.txt "$target/venv" "the AWS emulator, DuckDB, the OTLP definitions and the Python example consumer's dependencies"
 npm_install docs/guides/consumers "$target/node" "the TypeScript example consumer's dependencies"
 pip_install tests/applications/requirements.txt "$target/applications/venv" "the Python test application's libraries"
 npm_install tests/applications "$target/applications" "the JavaScript test application's libraries"

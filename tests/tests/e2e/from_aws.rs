@@ -6,7 +6,7 @@
     reason = "what helps a test fails as loudly as the test"
 )]
 
-mod account;
+pub mod account;
 mod destinations;
 mod newline;
 mod reload;

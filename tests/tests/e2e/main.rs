@@ -14,6 +14,7 @@ mod content;
 mod crash;
 mod develop;
 mod drain;
+mod edge;
 mod forged;
 mod from_aws;
 mod guide;

@@ -5,20 +5,20 @@
     reason = "a failure in a helper is a failure of the test"
 )]
 
-mod backends;
+pub mod backends;
 mod bad_objects;
 mod check;
 mod cleanup;
 mod commands;
 mod consumers;
-mod events;
+pub mod events;
 mod failing_store;
 mod kept;
 mod kills;
 mod large;
 mod limits;
 mod outage;
-mod site;
+pub mod site;
 mod spill;
 
 use std::fs;
@@ -37,13 +37,14 @@ const SMALL_QUEUE: &str = "queue.max_message = '32KiB'";
 const SPILL: &str = "tenants.acme.sources.events.overload = 'spill'";
 /// Lets one event through after each start.
 const RATE_LIMIT: &str = "limits.rate = '1/h'\nlimits.burst = 1";
-const LISTEN: &str = "queue.listen = { address = '@QUEUE@', access_keys.worker = 'env:ACCESS' }";
+pub const LISTEN: &str =
+    "queue.listen = { address = '@QUEUE@', access_keys.worker = 'env:ACCESS' }";
 /// Delivers all events to the site's application.
-const DELIVER: &str = "tenants.acme.destinations.app = { url = '@APPLICATION@', allow_private = true }\n\
+pub const DELIVER: &str = "tenants.acme.destinations.app = { url = '@APPLICATION@', allow_private = true }\n\
     tenants.acme.routes = [{ to = ['app'] }]\nworker.visibility = '3s'\nretry = { first = '10ms', most = '100ms' }";
 
 /// Waits until a metric has this value.
-async fn shows(gateway: &Gateway, metric: &str, value: i64) {
+pub async fn shows(gateway: &Gateway, metric: &str, value: i64) {
     let holds = async || gateway.metric(metric).await.ok() == Some(value);
     until(&format!("{metric} is {value}"), holds).await;
 }
@@ -72,6 +73,6 @@ fn by_key(mut ids: Vec<String>) -> Vec<String> {
 }
 
 #[track_caller]
-fn assert_contains(text: &str, part: &str) {
+pub fn assert_contains(text: &str, part: &str) {
     assert!(text.contains(part), "no {part:?} in:\n{text}");
 }

@@ -1,0 +1,148 @@
+//! Tests certificates, proxies, allowlists and traces. This file contains the shared setup.
+
+#![allow(
+    clippy::unwrap_used,
+    reason = "a failure in a helper is a failure of the test"
+)]
+
+mod acme;
+mod certificates;
+mod check;
+mod client_certificates;
+mod pki;
+mod proxies;
+mod proxy_protocol;
+mod senders;
+mod traces;
+
+use std::fs;
+use std::net::SocketAddr;
+
+use hookgate_backends::process::Process;
+use hookgate_tests::gateway::Gateway;
+use hookgate_tests::provider::Signed;
+use hookgate_tests::raw;
+use serde_json::{Value, json};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::net::{TcpSocket, TcpStream};
+use tokio::time::timeout;
+
+use crate::payloads::events::{github, small_event};
+use crate::payloads::site::{SECRET, Site};
+use crate::payloads::{DELIVER, LISTEN, assert_contains, shows};
+use crate::world::{self, DEADLINE, until};
+use pki::{Authority, Identity, TlsClient};
+
+const HOST: &str = "hooks.example.test";
+/// The prefix of the keys of the source that [`delivery`] addresses.
+const SOURCE: &str = "tenants.acme.sources.events";
+const TLS: &str = "server.tls_certificate = 'hooks.pem'\nserver.tls_key = 'hooks.key'";
+const TRUSTED: &str = "server.trusted_proxies = ['127.0.0.1', '10.0.0.0/8']";
+const API_KEY: &str = "the-admin-token-and-encryption-key-of-the-tests";
+const API: &str = "api.listen = '127.0.0.1:0'\napi.admin_token = 'file:api.key'\napi.encryption_keys = ['file:api.key']";
+
+/// Creates a site that polls its files, with a certificate for [`HOST`] in the files that [`TLS`] names.
+async fn tls_site(settings: &[&str]) -> (Site, Authority) {
+    let (site, authority) = (Site::new(settings).await, Authority::new());
+    edit(&site, "watch = '0s'", "watch = '100ms'");
+    authority.issue(HOST).install(&site, "hooks");
+    write(&site, "ca.pem", &authority.pem());
+    write(&site, "api.key", API_KEY);
+    (site, authority)
+}
+
+fn read(site: &Site, file: &str) -> String {
+    fs::read_to_string(site.path().join(file)).unwrap()
+}
+
+/// Replaces a file atomically.
+fn write(site: &Site, file: &str, text: &str) {
+    let temporary = site.path().join("temporary");
+    fs::write(&temporary, text).unwrap();
+    fs::rename(temporary, site.path().join(file)).unwrap();
+}
+
+/// Replaces a part of the configuration.
+fn edit(site: &Site, old: &str, new: &str) {
+    let config = read(site, "hookgate.toml");
+    assert_contains(&config, old);
+    write(site, "hookgate.toml", &config.replace(old, new));
+}
+
+async fn logs(site: &Site, text: &str) {
+    until(text, async || read(site, "log").contains(text)).await;
+}
+
+fn gauge(name: &str, certificate: &str) -> String {
+    format!("hookgate_tls_certificate_{name}{{certificate=\"{certificate}\"}}")
+}
+
+fn rejected(reason: &str) -> String {
+    format!("hookgate_rejected_total{{tenant=\"acme\",source=\"events\",reason=\"{reason}\"}}")
+}
+
+fn free_address() -> SocketAddr {
+    ([127, 0, 0, 1], world::port()).into()
+}
+
+/// Runs a command line, which may start with variables, and waits until `address` accepts connections.
+async fn start_server(line: &str, address: SocketAddr) -> Process {
+    let mut arguments = vec![format!("PATH={}:/usr/sbin", std::env::var("PATH").unwrap())];
+    arguments.extend(line.split_whitespace().map(str::to_owned));
+    let process = Process::start("env", &arguments, "or install coreutils").unwrap();
+    let listens = world::until_within(DEADLINE * 2, line, async || {
+        TcpStream::connect(address).await.is_ok()
+    });
+    let started = timeout(DEADLINE, listens).await.is_ok();
+    assert!(
+        started,
+        "{line}: {:?}\nhint: `make backends` installs it",
+        process.said()
+    );
+    process
+}
+
+/// Connects from the address 127.0.0.`host`.
+async fn connect(host: u8, to: SocketAddr) -> TcpStream {
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.bind(([127, 0, 0, host], 0).into()).unwrap();
+    let stream = socket.connect(to).await.unwrap();
+    stream.set_nodelay(true).unwrap();
+    stream
+}
+
+fn serialize(event: &Signed, more: &[(&str, &str)]) -> Vec<u8> {
+    let mut headers = more.to_vec();
+    for (name, value) in &event.headers {
+        headers.push((name.as_str(), value.as_str()));
+    }
+    raw::request("POST", &event.target, &headers, &event.body)
+}
+
+/// Returns a signed request with a new event and these additional headers.
+fn delivery(headers: &[(&str, &str)]) -> Vec<u8> {
+    serialize(&small_event(&fastrand::u64(..).to_string()), headers)
+}
+
+/// Sends bytes and waits until the connection is closed. Returns the response, if there is one.
+async fn exchange(
+    mut stream: impl AsyncRead + AsyncWrite + Unpin,
+    request: &[u8],
+) -> Option<raw::Answer> {
+    let mut response = Vec::new();
+    // A server that rejects the request may reset the connection at any point.
+    let _ = stream.write_all(request).await;
+    let _ = stream.flush().await;
+    let closed = timeout(DEADLINE, stream.read_to_end(&mut response)).await;
+    assert!(closed.is_ok(), "the connection stays open");
+    raw::Answer::parse(&response).ok()
+}
+
+/// Sends bytes from 127.0.0.`host` without TLS, and returns the status.
+async fn status(host: u8, gateway: &Gateway, request: &[u8]) -> Option<u16> {
+    Some(
+        exchange(connect(host, gateway.ingress).await, request)
+            .await?
+            .status,
+    )
+}

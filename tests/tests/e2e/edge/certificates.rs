@@ -1,0 +1,212 @@
+//! Tests how the listeners' certificates are chosen and replaced.
+
+use std::cell::Cell;
+use std::os::unix::fs::symlink;
+
+use futures_util::future::join_all;
+use rustix::process::Signal;
+
+use super::*;
+use crate::from_aws::account::Account;
+
+#[tokio::test]
+async fn a_hangup_replaces_the_certificate_of_every_listener() {
+    let queue = "queue.listen.address = '@QUEUE@'\nqueue.listen.access_keys.worker = 'env:ACCESS'";
+    let names = ["server", "api", "queue.listen"];
+    let keys = names.map(|name| TLS.replace("server", name)).join("\n");
+    let (site, authority) = tls_site(&[API, queue, &keys]).await;
+    edit(&site, "watch = '100ms'", "watch = '0s'");
+    let gateway = site.serve().await;
+    let next = authority.issue_for(HOST, [-1, 200]);
+    next.install(&site, "hooks");
+    gateway.signal(Signal::HUP).unwrap();
+    let addresses = [
+        gateway.ingress,
+        gateway.api.unwrap(),
+        gateway.queue.unwrap(),
+    ];
+    for (name, address) in names.into_iter().zip(addresses) {
+        authority.sees(address, HOST, &next).await;
+        shows(
+            &gateway,
+            &gauge("expiry_timestamp_seconds", name),
+            next.expiry,
+        )
+        .await;
+    }
+    logs(&site, "the certificate was replaced").await;
+}
+
+#[tokio::test]
+async fn symlink_swaps_under_load_fail_no_request() {
+    let (site, authority) = tls_site(&[&TLS.replace("hooks", "live/hooks")]).await;
+    let swap = |version: &str| {
+        let next = authority.issue(HOST);
+        fs::create_dir(site.path().join(version)).unwrap();
+        next.install(&site, &format!("{version}/hooks"));
+        symlink(version, site.path().join("link")).unwrap();
+        fs::rename(site.path().join("link"), site.path().join("live")).unwrap();
+        next
+    };
+    swap("0");
+    let gateway = site.serve().await;
+    let (client, done, sent) = (authority.client(None), Cell::new(false), Cell::new(0_u32));
+    let open = client
+        .handshake(connect(1, gateway.ingress).await, HOST)
+        .await
+        .unwrap();
+    let load = join_all((0..4).map(|_| async {
+        while !done.get() {
+            assert_eq!(authority.client(None).deliver(&gateway).await, Some(202));
+            sent.set(sent.get() + 1);
+        }
+    }));
+    let swaps = async {
+        for version in ["1", "2", "3"] {
+            let before = sent.get();
+            until("requests are served", async || sent.get() > before + 8).await;
+            authority.sees(gateway.ingress, HOST, &swap(version)).await;
+        }
+        done.set(true);
+    };
+    tokio::join!(load, swaps);
+    assert_eq!(exchange(open, &delivery(&[])).await.unwrap().status, 202);
+}
+
+#[tokio::test]
+async fn a_certificate_is_replaced_while_the_configuration_is_broken() {
+    let (site, authority) = tls_site(&[TLS]).await;
+    let gateway = site.serve().await;
+    write(&site, "hookgate.toml", "[server");
+    shows(&gateway, "hookgate_reload_refused", 1).await;
+    let next = authority.issue(HOST);
+    next.install(&site, "hooks");
+    authority.sees(gateway.ingress, HOST, &next).await;
+}
+
+#[tokio::test]
+async fn a_bad_replacement_leaves_the_previous_certificate_in_use() {
+    // With the key and the certificate in one file, the gateway sees no state between two cases.
+    let (site, authority) = tls_site(&[&TLS.replace("hooks.key", "hooks.pem")]).await;
+    let install = |new: &Identity| {
+        write(
+            &site,
+            "hooks.pem",
+            &format!("{}{}", new.key, new.certificate),
+        )
+    };
+    let [good, mut half, mut half_chain, mut empty, mut mismatched] =
+        [HOST; 5].map(|name| authority.issue(name));
+    half.certificate.truncate(200);
+    half_chain.certificate.push_str(&half.certificate);
+    empty.certificate.clear();
+    mismatched.key.clone_from(&good.key);
+    let [expired, early] = [[-9, -1], [2, 90]].map(|days| authority.issue_for(HOST, days));
+    install(&good);
+    let gateway = site.serve().await;
+    let failing = gauge("renewal_failing", "server");
+    for bad in [half, half_chain, empty, mismatched, expired, early] {
+        install(&bad);
+        shows(&gateway, &failing, 1).await;
+        authority.sees(gateway.ingress, HOST, &good).await;
+        install(&good);
+        shows(&gateway, &failing, 0).await;
+    }
+    logs(
+        &site,
+        "the new certificate is rejected; the previous one stays in use",
+    )
+    .await;
+    assert!(!read(&site, "log").contains(good.key.lines().nth(2).unwrap()));
+}
+
+#[tokio::test]
+async fn pem_files_may_have_a_byte_order_mark_and_crlf() {
+    let (site, authority) = tls_site(&[TLS]).await;
+    for file in ["hooks.pem", "hooks.key"] {
+        write(
+            &site,
+            file,
+            &format!("\u{feff}{}", read(&site, file).replace('\n', "\r\n")),
+        );
+    }
+    let gateway = site.serve().await;
+    assert_eq!(authority.client(None).deliver(&gateway).await, Some(202));
+}
+
+#[tokio::test]
+async fn sni_prefers_an_exact_name_then_a_wildcard_then_the_default() {
+    let entry = |name: &str| {
+        format!(
+            "server.certificates.{name} = {{ certificate = '{name}.pem', key = 'file:{name}.key' }}"
+        )
+    };
+    for first in [TLS.replace("hooks", "a"), entry("a")] {
+        let (site, authority) = tls_site(&[&first, &entry("b"), "# more"]).await;
+        // A client sends no SNI for an IP address.
+        let [default, wildcard, exact] =
+            ["127.0.0.1", "*.example.test", HOST].map(|name| authority.issue(name));
+        default.install(&site, "a");
+        wildcard.install(&site, "b");
+        exact.install(&site, "c");
+        let gateway = site.serve().await;
+        authority.sees(gateway.ingress, HOST, &wildcard).await;
+        edit(&site, "# more", &entry("c"));
+        for (name, expected) in [
+            (HOST, &exact),
+            ("x.example.test", &wildcard),
+            ("127.0.0.1", &default),
+        ] {
+            authority.sees(gateway.ingress, name, expected).await;
+        }
+        shows(
+            &gateway,
+            &gauge("expiry_timestamp_seconds", "server.certificates.c"),
+            exact.expiry,
+        )
+        .await;
+    }
+}
+
+#[tokio::test]
+async fn expiry_is_a_warning_unless_most_of_a_short_lifetime_is_left() {
+    for (days, warning) in [([-85, 5], "expires on"), ([-90, -1], "expired on")] {
+        let (site, authority) = tls_site(&[TLS]).await;
+        authority.issue_for(HOST, days).install(&site, "hooks");
+        assert_contains(&site.run("check").await, warning);
+        let gateway = site.serve().await;
+        logs(&site, warning).await;
+        shows(&gateway, &gauge("expiring", "server"), 1).await;
+        authority.issue_for(HOST, [-1, 5]).install(&site, "hooks");
+        shows(&gateway, &gauge("expiring", "server"), 0).await;
+        assert!(!site.run("check").await.contains("expires on"));
+    }
+}
+
+#[tokio::test]
+async fn a_certificate_in_secrets_manager_is_rotated() {
+    let (aws, authority) = (Account::new().await, Authority::new());
+    let store = async |operation: &str| {
+        let new = authority.issue(HOST);
+        let value = json!({ "pem": new.certificate, "key": new.key }).to_string();
+        aws.secrets_manager(
+            operation,
+            json!({ "Name": "tls", "SecretId": "tls", "SecretString": value }),
+        )
+        .await;
+        new
+    };
+    let first = store("CreateSecret").await;
+    let keys =
+        "[server]\ntls_certificate = 'secretsmanager:tls#pem'\ntls_key = 'secretsmanager:tls#key'";
+    let (head, source) = (
+        world::head().replace("[server]", keys),
+        world::github("acme", "SECRET"),
+    );
+    aws.upload(&format!("{head}[aws]\nsecret_refresh = '100ms'\n{source}"))
+        .await;
+    let gateway = aws.serve().await;
+    authority.sees(gateway.ingress, HOST, &first).await;
+    let second = store("PutSecretValue").await;
+    authority.sees(gateway.ingress, HOST, &second).await;
+}

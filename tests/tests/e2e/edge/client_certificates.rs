@@ -1,0 +1,106 @@
+//! Tests sources that require a client certificate.
+
+use rcgen::{CertificateParams, DnType, ExtendedKeyUsagePurpose, SanType};
+
+use super::*;
+
+const NAME: &str = "provider.test";
+const REQUIRED: &str = "tenants.acme.sources.events.client_certificate = \
+    { authority = 'ca.pem', names = ['provider.test', 'spiffe://x/y'] }";
+
+#[tokio::test]
+async fn only_the_right_certificate_passes_and_other_sources_are_unaffected() {
+    let (site, authority) = tls_site(&[TLS, REQUIRED]).await;
+    let gateway = site.serve().await;
+    let with_common_name = |names, usages| {
+        let mut params = CertificateParams::default();
+        params.distinguished_name.push(DnType::CommonName, NAME);
+        params.subject_alt_names = names;
+        params.extended_key_usages = usages;
+        Some(authority.sign(params, [-1, 90]))
+    };
+    let uri = |text: &str| vec![SanType::URI(text.try_into().unwrap())];
+    for (case, identity, expected) in [
+        ("right", Some(authority.issue(NAME)), 202),
+        ("uppercase", Some(authority.issue("PROVIDER.test")), 202),
+        ("common-name", with_common_name(vec![], vec![]), 202),
+        ("uri", with_common_name(uri("spiffe://x/y"), vec![]), 202),
+        (
+            "wrong-uri",
+            with_common_name(uri("spiffe://x/z"), vec![]),
+            403,
+        ),
+        (
+            "server-only",
+            with_common_name(vec![], vec![ExtendedKeyUsagePurpose::ServerAuth]),
+            403,
+        ),
+        ("none", None, 403),
+        ("wrong-name", Some(authority.issue("a.provider.test")), 403),
+        ("wrong-authority", Some(Authority::new().issue(NAME)), 403),
+        ("expired", Some(authority.issue_for(NAME, [-9, -1])), 403),
+    ] {
+        let client = authority.client(identity.as_ref());
+        for session in ["new", "resumed"] {
+            assert_eq!(
+                client.deliver(&gateway).await,
+                Some(expected),
+                "{case}, {session}"
+            );
+        }
+        let other = serialize(&github(case, 200), &[]);
+        assert_eq!(
+            client.send(connect(1, gateway.ingress).await, &other).await,
+            Some(202),
+            "{case}"
+        );
+    }
+    shows(&gateway, &rejected("client-certificate"), 12).await;
+    site.prints("rejects show", "client-certificate").await;
+}
+
+#[tokio::test]
+async fn a_certificate_needs_its_key_and_does_not_replace_the_signature() {
+    let (site, authority) = tls_site(&[TLS, REQUIRED]).await;
+    let gateway = site.serve().await;
+    let [own, mut copied] = [NAME; 2].map(|name| authority.issue(name));
+    copied.certificate.clone_from(&own.certificate);
+    for version in rustls::ALL_VERSIONS {
+        let [owner, other] = [&own, &copied]
+            .map(|identity| TlsClient::new(&authority.pem(), Some(identity), version));
+        assert_eq!(owner.deliver(&gateway).await, Some(202));
+        assert!(matches!(other.deliver(&gateway).await, None | Some(403)));
+    }
+    let mut altered = small_event("a1");
+    altered.body = "altered".into();
+    let stream = connect(1, gateway.ingress).await;
+    assert_eq!(
+        authority
+            .client(Some(&own))
+            .send(stream, &serialize(&altered, &[]))
+            .await,
+        Some(401)
+    );
+}
+
+#[tokio::test]
+async fn a_reload_adds_the_requirement_and_replaces_the_authority() {
+    let (site, authority) = tls_site(&[TLS, "# more"]).await;
+    let gateway = site.serve().await;
+    let next = Authority::new();
+    let [old, new] = [&authority, &next].map(|issuer| authority.client(Some(&issuer.issue(NAME))));
+    // This session has no client certificate. Resuming it must not lock the provider out.
+    assert_eq!(old.deliver(&gateway).await, Some(202));
+    let gets = async |client: &TlsClient, code: u16| {
+        until(&format!("the status is {code}"), async || {
+            client.deliver(&gateway).await == Some(code)
+        })
+        .await;
+    };
+    edit(&site, "# more", REQUIRED);
+    gets(&authority.client(None), 403).await;
+    gets(&old, 202).await;
+    write(&site, "ca.pem", &next.pem());
+    gets(&new, 202).await;
+    assert_eq!(old.deliver(&gateway).await, Some(403));
+}

@@ -1,0 +1,267 @@
+//! Tests the exported spans, which the official OTLP definitions decode, and the delivery histogram.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use flate2::read::GzDecoder;
+use hookgate_backends::aws::Aws;
+use hookgate_backends::redis::Redis;
+use hookgate_tests::http_server::MockServer;
+use hookgate_tests::worker::Worker;
+use tokio::net::TcpListener;
+use tokio::process::Command;
+
+use super::*;
+use crate::payloads::backends::in_sqs;
+
+/// The sender's `traceparent`, which asks for sampling.
+const FOREIGN: &str = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
+const NEVER: &str = "TRACES_SAMPLER=parentbased_traceidratio TRACES_SAMPLER_ARG=0";
+const DELIVERED: &str = "hookgate_worker_delivery_seconds_count";
+
+/// Returns a command that exports to `collector`. `variables` are assignments without the prefix `OTEL_`.
+fn traced(site: &Site, arguments: &str, collector: SocketAddr, variables: &str) -> Command {
+    let mut command = site.command(arguments);
+    command.env("OTEL_EXPORTER_OTLP_ENDPOINT", format!("http://{collector}"));
+    for assignment in variables.split_whitespace() {
+        let (name, value) = assignment.split_once('=').unwrap();
+        command.env(format!("OTEL_{name}"), value);
+    }
+    command
+}
+
+async fn serve(site: &Site, collector: SocketAddr, variables: &str) -> Gateway {
+    Box::pin(Gateway::spawn(
+        traced(site, "serve", collector, variables),
+        site.path(),
+    ))
+    .await
+    .unwrap()
+}
+
+/// Sends an event with [`FOREIGN`], and returns the id of its own trace.
+async fn send(gateway: &Gateway) -> String {
+    let answer = raw::exchange(gateway.ingress, &delivery(&[("traceparent", FOREIGN)]))
+        .await
+        .unwrap();
+    assert_eq!(answer.status, 202);
+    answer.header("hookgate-delivery").unwrap().replace('-', "")
+}
+
+/// Waits for the application's first request, and returns its `traceparent`.
+async fn forwarded(site: &Site) -> String {
+    until("the event arrives", async || {
+        !site.application.requests().is_empty()
+    })
+    .await;
+    site.application.requests()[0].header("traceparent")
+}
+
+/// Stops the gateway, and returns all exported spans, sorted by name and start.
+async fn finish(gateway: Gateway, collector: &MockServer) -> Vec<Value> {
+    assert!(gateway.terminate().await.unwrap().success());
+    let mut file = tempfile::NamedTempFile::new().unwrap();
+    for request in collector.requests() {
+        assert_eq!(request.line(), "POST /v1/traces");
+        assert_eq!(request.header("content-type"), "application/x-protobuf");
+        let mut body = &request.body[..];
+        match request.header("content-encoding").as_str() {
+            "gzip" => std::io::copy(&mut GzDecoder::new(body), &mut file).unwrap(),
+            _ => std::io::copy(&mut body, &mut file).unwrap(),
+        };
+    }
+    let mut python =
+        Command::new(hookgate_backends::in_venv("python").expect("run `make backends`"));
+    python
+        .args(["-c", include_str!("decode_spans.py")])
+        .arg(file.path());
+    let output = python.output().await.unwrap();
+    assert!(output.status.success(), "{output:?}");
+    serde_json::from_slice(&output.stdout).unwrap()
+}
+
+/// Asserts that the spans have these names, and are one `delivery` and its children.
+#[track_caller]
+fn assert_trace(spans: &[Value], trace: &str, expected: &str) {
+    let names: Vec<_> = spans
+        .iter()
+        .map(|span| span["name"].as_str().unwrap())
+        .collect();
+    assert_eq!(names.join(" "), expected);
+    let root = spans.iter().find(|span| span["parent"] == "").unwrap();
+    let fields = json!({
+        "name": "delivery", "kind": "SPAN_KIND_SERVER", "links": [FOREIGN], "client.address": "127.0.0.1",
+        "hookgate.tenant": "acme", "hookgate.source": "events", "http.response.status_code": 202,
+    });
+    for (name, value) in fields.as_object().unwrap() {
+        assert_eq!(&root[name], value, "{name}");
+    }
+    for span in spans {
+        assert_eq!(span["trace"], trace);
+        assert!(span == root || span["parent"] == root["id"], "{span}");
+    }
+}
+
+#[tokio::test]
+async fn one_trace_reaches_the_application_and_is_flushed_at_shutdown() {
+    let first = AtomicBool::new(true);
+    let application = MockServer::start(move |_| {
+        let code = if first.swap(false, Ordering::SeqCst) {
+            500
+        } else {
+            200
+        };
+        Some((code, "a private response".into()))
+    });
+    let application = application.await.unwrap();
+    let url = format!("http://{}/private", application.address);
+    let site = Site::new(&[&DELIVER.replace("@APPLICATION@", &url)]).await;
+    let collector = MockServer::with_status(200).await.unwrap();
+    let gateway = serve(&site, collector.address, "BSP_SCHEDULE_DELAY=60000").await;
+    let trace = send(&gateway).await;
+    shows(&gateway, DELIVERED, 1).await;
+    assert!(collector.requests().is_empty());
+    let spans = finish(gateway, &collector).await;
+    assert_trace(
+        &spans,
+        &trace,
+        "accept attempt attempt authenticate delivery read",
+    );
+    for (span, request) in spans[1..3].iter().zip(application.requests()) {
+        let id = span["id"].as_str().unwrap();
+        assert_eq!(request.header("traceparent"), format!("00-{trace}-{id}-01"));
+        assert_eq!(span["cloudevents.event_id"], request.header("ce-id"));
+        assert_eq!(span["kind"], "SPAN_KIND_CLIENT");
+        assert_eq!(span["service.name"], "hookgate");
+    }
+    assert_eq!(spans[1]["http.response.status_code"], 500);
+    assert_eq!(spans[1]["failed"], true);
+    assert_eq!(spans[2]["failed"], false);
+    assert!(!json!(spans).to_string().contains("private"), "{spans:?}");
+}
+
+#[tokio::test]
+async fn two_backends_have_a_span_for_each_step() {
+    let (aws, redis) = (Aws::start().unwrap(), Redis::start(&[]).unwrap());
+    let (sqs, _) = in_sqs(&aws, "traces").await;
+    let store = format!(
+        "store = {{ kind = 'redis', redis.nodes = ['{}'] }}",
+        redis.url()
+    );
+    let site = Site::new(&[&sqs, &store]).await;
+    let collector = MockServer::with_status(200).await.unwrap();
+    let variables = "BSP_SCHEDULE_DELAY=10 SERVICE_NAME=edge RESOURCE_ATTRIBUTES=zone=a \
+        EXPORTER_OTLP_COMPRESSION=gzip EXPORTER_OTLP_HEADERS=x-key=a%20b";
+    let gateway = serve(&site, collector.address, variables).await;
+    let trace = send(&gateway).await;
+    shows(&gateway, "hookgate_trace_spans_exported_total", 6).await;
+    let spans = finish(gateway, &collector).await;
+    assert_trace(
+        &spans,
+        &trace,
+        "authenticate claim delivery enqueue read settle",
+    );
+    assert_eq!(spans[0]["service.name"], "edge");
+    assert_eq!(spans[0]["zone"], "a");
+    assert_eq!(collector.requests()[0].header("x-key"), "a b");
+    assert_eq!(collector.requests()[0].header("content-encoding"), "gzip");
+}
+
+#[tokio::test]
+async fn a_worker_follows_the_gateways_sampling_and_never_the_senders() {
+    for (of_gateway, of_worker, flags, count) in [
+        (NEVER, "", "-00", 0),
+        ("SDK_DISABLED=true", NEVER, "-00", 0),
+        ("", NEVER, "-01", 5),
+    ] {
+        let admin = format!("worker.admin_listen = '{}'", free_address());
+        let site = Site::new(&[LISTEN, DELIVER, &admin]).await;
+        let collector = MockServer::with_status(200).await.unwrap();
+        let command = traced(&site, "serve --role gateway", collector.address, of_gateway);
+        let gateway = Gateway::spawn(command, site.path()).await.unwrap();
+        let command = traced(&site, "serve --role worker", collector.address, of_worker);
+        let worker = Worker::spawn(command, site.path()).await.unwrap();
+        send(&gateway).await;
+        let parent = forwarded(&site).await;
+        assert!(parent.ends_with(flags), "{of_gateway}: {parent}");
+        assert!(worker.terminate().await.unwrap().success());
+        assert_eq!(
+            finish(gateway, &collector).await.len(),
+            count,
+            "{of_gateway}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn an_unusable_variable_turns_tracing_off_but_not_the_histogram() {
+    let site = Site::new(&[DELIVER]).await;
+    let collector = MockServer::with_status(200).await.unwrap();
+    let grpc = "EXPORTER_OTLP_PROTOCOL=grpc";
+    let output = traced(&site, "check", collector.address, grpc)
+        .output()
+        .await
+        .unwrap();
+    assert!(output.status.success());
+    assert_contains(&format!("{output:?}"), "OTEL_EXPORTER_OTLP_PROTOCOL");
+    let gateway = serve(&site, collector.address, grpc).await;
+    logs(&site, "tracing is off").await;
+    send(&gateway).await;
+    assert_eq!(forwarded(&site).await, FOREIGN);
+    shows(&gateway, DELIVERED, 1).await;
+    assert!(finish(gateway, &collector).await.is_empty());
+}
+
+#[tokio::test]
+async fn a_hanging_collector_blocks_no_request_and_excess_spans_are_dropped() {
+    let site = Site::new(&[]).await;
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let variables = "BSP_SCHEDULE_DELAY=10 BSP_MAX_QUEUE_SIZE=8 BSP_MAX_EXPORT_BATCH_SIZE=4 EXPORTER_OTLP_TIMEOUT=60000";
+    let gateway = serve(&site, listener.local_addr().unwrap(), variables).await;
+    for _ in 0..50 {
+        send(&gateway).await;
+    }
+    // The collector recovers, and receives every span that the gateway has kept.
+    let collector = MockServer::with_status(200).await.unwrap();
+    let address = collector.address;
+    tokio::spawn(async move {
+        while let Ok((mut stream, _)) = listener.accept().await {
+            let mut upstream = connect(1, address).await;
+            tokio::spawn(
+                async move { tokio::io::copy_bidirectional(&mut stream, &mut upstream).await },
+            );
+        }
+    });
+    let kept = finish(gateway, &collector).await.len();
+    assert!((1..=16).contains(&kept), "{kept} of 200 spans");
+}
+
+#[tokio::test]
+async fn a_silent_collector_is_reported_and_does_not_prevent_shutdown() {
+    let site = Site::new(&[]).await;
+    let collector = MockServer::start(|_| None).await.unwrap();
+    let gateway = serve(
+        &site,
+        collector.address,
+        "BSP_SCHEDULE_DELAY=10 EXPORTER_OTLP_TIMEOUT=100",
+    )
+    .await;
+    send(&gateway).await;
+    logs(&site, "spans cannot be exported").await;
+    assert!(
+        gateway
+            .metric("hookgate_trace_export_failures_total")
+            .await
+            .unwrap()
+            > 0
+    );
+    gateway.kill().await.unwrap();
+    let gateway = serve(&site, collector.address, "EXPORTER_OTLP_TIMEOUT=60000").await;
+    send(&gateway).await;
+    assert!(
+        timeout(DEADLINE, gateway.terminate())
+            .await
+            .unwrap()
+            .unwrap()
+            .success()
+    );
+}
