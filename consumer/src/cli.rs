@@ -237,6 +237,7 @@ fn run(source: &ConfigSource, out: &mut dyn Write) -> Result<(), CommandError> {
     let hangup = hangup(&runtime)?;
     let (loaded, file) = source.load()?;
     hookgate_process::limits::raise_open_files();
+    let _traces = hookgate_trace::start("hookgate-worker");
     let (worker, stop) = (loaded.settings, CancellationToken::new());
     warn_of(&loaded.problems);
     if source.to.is_some() {

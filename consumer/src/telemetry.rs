@@ -2,6 +2,7 @@
 
 mod backlog;
 mod replays;
+pub(crate) mod trace;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,6 +16,7 @@ use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::{Registry, Unit};
 
 use crate::breaker::Breaker;
@@ -48,6 +50,12 @@ struct DestinationLabels {
 struct ResultLabels {
     result: &'static str,
 }
+
+/// The buckets of the time from receipt to delivery, in seconds. Retries make it range from milliseconds to days.
+const DELIVERY_BUCKETS: [f64; 17] = [
+    0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0, 300.0, 900.0,
+    3600.0, 86400.0,
+];
 
 /// The values of the `result` label of attempts.
 const RESULTS: [&str; 6] = [
@@ -130,6 +138,7 @@ pub struct Telemetry {
     expired: Family<DestinationLabels, Counter>,
     circuits: Family<DestinationLabels, Gauge>,
     paused: Family<DestinationLabels, Gauge>,
+    delivery_time: Histogram,
     pull_failures: Counter,
     parking_failures: Counter,
     lost: Counter,
@@ -158,6 +167,7 @@ impl Default for Telemetry {
         let metrics = RecorderMetrics::default();
         let mut all = Self::with_history(Recorder::new(Arc::new(SystemClock), metrics.clone()));
         metrics.register(&mut all.registry);
+        hookgate_trace::register_metrics(&mut all.registry);
         all
     }
 }
@@ -173,6 +183,7 @@ impl Telemetry {
             expired: Family::default(),
             circuits: Family::default(),
             paused: Family::default(),
+            delivery_time: Histogram::new(DELIVERY_BUCKETS),
             pull_failures: Counter::default(),
             parking_failures: Counter::default(),
             lost: Counter::default(),
@@ -212,6 +223,12 @@ impl Telemetry {
     fn register(&mut self) {
         let to = &mut self.registry;
         to.register("events", "Events by outcome", self.events.clone());
+        to.register_with_unit(
+            "delivery",
+            "Time from the receipt of an event to its delivery at a destination",
+            Unit::Seconds,
+            self.delivery_time.clone(),
+        );
         to.register(
             "attempts",
             "Delivery attempts by destination and result",
@@ -365,6 +382,13 @@ impl Telemetry {
                 .inc();
         }
         result
+    }
+
+    /// Records the delivery of an event that the gateway received at this time, in milliseconds since the Unix epoch.
+    pub(crate) fn delivered(&self, received_at: u64) {
+        let elapsed =
+            std::time::Duration::from_millis(crate::clock::wall_ms().saturating_sub(received_at));
+        self.delivery_time.observe(elapsed.as_secs_f64());
     }
 
     /// Counts an event that reached `retry.max_age`, or that the queue would soon have deleted.

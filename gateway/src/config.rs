@@ -8,6 +8,7 @@
 //! `[store]`, `[queue]` and `[aws]` each have one file that also defines their settings, so each kind of backend is
 //! configured in one place.
 
+mod acme;
 pub mod admin;
 pub mod api;
 pub mod api_tenant;
@@ -27,6 +28,7 @@ pub mod retention;
 mod role;
 pub mod s3_cache;
 pub mod secret;
+pub mod senders;
 pub mod settings;
 mod sizes;
 pub mod sources;
@@ -34,6 +36,7 @@ mod sso;
 mod store;
 #[cfg(test)]
 mod tests;
+pub mod tls;
 mod validate;
 mod worker;
 

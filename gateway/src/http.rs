@@ -6,6 +6,7 @@ pub mod admin;
 mod api;
 mod budget;
 pub mod client;
+mod connection;
 mod connection_log;
 mod ingress;
 mod objects;
@@ -17,7 +18,7 @@ pub mod sqs;
 use std::convert::Infallible;
 use std::error::Error;
 use std::future::Future;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,15 +33,17 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::{sleep, timeout};
-use tokio_rustls::TlsAcceptor;
 
+use crate::sender::TrustedProxies;
+use crate::sender::proxy_protocol::{self, ProxyHeaderError};
 use crate::telemetry::SharedTelemetry;
+use crate::tls::{ClientChain, ListenerTls};
 use activity::{
     CloseReason, ConnectionActivity, ConnectionRegistry, StreamedResponse, WatchedStream,
 };
-use peers::PeerConnections;
+use peers::{PeerConnections, PeerSlot};
 
-pub use budget::MemoryAccount;
+pub use connection::ConnectionInfo;
 pub use ingress::{Ingress, route};
 
 /// The maximum number of concurrent streams on an HTTP/2 connection.
@@ -155,8 +158,15 @@ pub trait RequestHandler: Send + Sync + 'static {
     /// The type of the response body.
     type Body: Body<Data = bytes::Bytes, Error: Error + Send + Sync> + Send + 'static;
 
-    /// Whether each request has the client's [`IpAddr`] among its extensions, which costs an allocation.
-    const NEEDS_PEER: bool = false;
+    /// Returns the proxies in front of the listener.
+    fn proxies(&self) -> TrustedProxies {
+        TrustedProxies::default()
+    }
+
+    /// Returns whether a new TLS connection is asked for a client certificate.
+    fn needs_client_certificates(&self) -> bool {
+        false
+    }
 
     /// Returns how many streams of an HTTP/2 connection may remain unread for long. The connection's flow control window has
     /// room for them, so that they cannot block the others.
@@ -164,18 +174,18 @@ pub trait RequestHandler: Send + Sync + 'static {
         1
     }
 
-    /// Responds to a request. `connection` tracks how much of the memory budget the request's connection uses.
+    /// Responds to a request.
     fn handle(
         self: &Arc<Self>,
         request: Request<Incoming>,
-        connection: &Arc<MemoryAccount>,
+        connection: &ConnectionInfo,
     ) -> impl Future<Output = Response<Self::Body>> + Send;
 }
 
 /// Accepts connections until `stop` resolves. Then closes the idle connections and waits for the others to finish.
 pub async fn serve<H: RequestHandler>(
     listener: TcpListener,
-    tls: Option<TlsAcceptor>,
+    tls: Option<ListenerTls>,
     handler: Arc<H>,
     limits: ConnectionLimits,
     telemetry: SharedTelemetry,
@@ -186,22 +196,19 @@ pub async fn serve<H: RequestHandler>(
         http1: http1(&limits),
         http2: http2(&limits, handler.max_waiting_streams()),
         tls,
+        proxies: handler.proxies(),
+        peers: Arc::new(PeerConnections::new(limits.max_connections_per_address)),
+        telemetry,
         limits,
         places: Arc::new(Semaphore::new(most)),
         connections: Arc::default(),
     });
-    let peers = Arc::new(PeerConnections::new(
-        server.limits.max_connections_per_address,
-    ));
     let (ending, ended) = watch::channel(());
     let mut stop = pin!(stop);
     loop {
         let accepted = async {
             let (stream, from) = listener.accept().await?;
-            // Close the connection without a response, which would use the resources that this limit protects.
-            let Some(of_peer) = peers.place(from.ip()) else {
-                telemetry.connection_refused();
-                connection_log::tell_crowded(from, &server.limits, &telemetry);
+            let Some(of_peer) = server.admit(from) else {
                 return Ok(None);
             };
             let places = (of_peer, server.place().await);
@@ -212,17 +219,18 @@ pub async fn serve<H: RequestHandler>(
             () = &mut stop => break,
         };
         match accepted {
-            Ok(Some((stream, from, places))) => {
+            Ok(Some((stream, mut from, places))) => {
                 let (server, handler) = (Arc::clone(&server), Arc::clone(&handler));
-                let (ended, telemetry) = (ended.clone(), Arc::clone(&telemetry));
+                let ended = ended.clone();
                 let open = server.connections.open();
                 tokio::spawn(async move {
+                    let telemetry = &server.telemetry;
                     telemetry.connections().inc();
                     let served =
-                        server.connection((stream, from.ip()), &open.activity, handler, ended);
+                        server.connection((stream, &mut from), &open.activity, handler, ended);
                     if let Err(error) = served.await {
                         let read = open.activity.head_bytes();
-                        connection_log::tell(&*error, from, read, &server.limits, &telemetry);
+                        connection_log::tell(&*error, from, read, &server.limits, telemetry);
                     }
                     telemetry.connections().dec();
                     drop((open, places));
@@ -276,8 +284,11 @@ fn http2(limits: &ConnectionLimits, waiting: u32) -> http2::Builder<TokioExecuto
 struct ConnectionServer {
     http1: http1::Builder,
     http2: http2::Builder<TokioExecutor>,
-    tls: Option<TlsAcceptor>,
+    tls: Option<ListenerTls>,
     limits: ConnectionLimits,
+    proxies: TrustedProxies,
+    peers: Arc<PeerConnections>,
+    telemetry: SharedTelemetry,
     /// One permit for each allowed connection.
     places: Arc<Semaphore>,
     connections: Arc<ConnectionRegistry>,
@@ -286,6 +297,20 @@ struct ConnectionServer {
 type ConnectionError = Box<dyn Error + Send + Sync>;
 
 impl ConnectionServer {
+    /// Counts a connection towards the limit of its address, unless that is a trusted proxy. At the limit, the connection must
+    /// be closed without a response, which would use the resources that the limit protects.
+    fn admit(&self, from: SocketAddr) -> Option<PeerSlot> {
+        if self.proxies.ranges.contains(from.ip()) {
+            return Some(PeerSlot::default());
+        }
+        let slot = self.peers.place(from.ip());
+        if slot.is_none() {
+            self.telemetry.connection_refused();
+            connection_log::tell_crowded(from, &self.limits, &self.telemetry);
+        }
+        slot
+    }
+
     /// Waits for a connection permit. If none is free, closes the connections that have been idle longest.
     async fn place(&self) -> OwnedSemaphorePermit {
         loop {
@@ -298,9 +323,10 @@ impl ConnectionServer {
         }
     }
 
+    /// Serves a connection. A PROXY header replaces `from`.
     async fn connection<H: RequestHandler>(
         &self,
-        (stream, peer): (TcpStream, IpAddr),
+        (mut stream, from): (TcpStream, &mut SocketAddr),
         activity: &Arc<ConnectionActivity>,
         handler: Arc<H>,
         mut ended: watch::Receiver<()>,
@@ -308,6 +334,22 @@ impl ConnectionServer {
         let header_timeout = self.limits.header_timeout;
         // A response is one small write, so Nagle's algorithm would only delay it.
         stream.set_nodelay(true)?;
+        let (mut is_trusted, mut _slot) =
+            (self.proxies.ranges.contains(from.ip()), PeerSlot::default());
+        if is_trusted && self.proxies.proxy_protocol {
+            let client = tokio::select! {
+                read = timeout(header_timeout, proxy_protocol::read(&mut stream)) => read.unwrap_or(Err(ProxyHeaderError::Incomplete))?,
+                _ = ended.changed() => return Ok(()),
+            };
+            // A TCP load balancer passes on whatever forwarding headers its client sends.
+            is_trusted = client.is_some_and(|client| self.proxies.ranges.contains(client.ip()));
+            *from = client.unwrap_or(*from);
+            let Some(slot) = self.admit(*from) else {
+                return Ok(());
+            };
+            _slot = slot;
+        }
+        let mut peer = ConnectionInfo::new(from.ip(), is_trusted);
         let Some(tls) = &self.tls else {
             let mut first = [0];
             tokio::select! {
@@ -321,8 +363,11 @@ impl ConnectionServer {
                 .await;
         };
         // Boxed because the TLS state is large, and plaintext connections should not pay for it.
-        let accepting = Box::pin(tls.accept(stream));
-        let stream = Box::new(timeout(header_timeout, accepting).await??);
+        let accepting = Box::pin(tls.accept(stream, handler.needs_client_certificates()));
+        let Some(stream) = timeout(header_timeout, accepting).await?? else {
+            return Ok(());
+        };
+        peer.certificates = ClientChain::of(stream.get_ref().1);
         let is_http2 = stream.get_ref().1.alpn_protocol() == Some(b"h2");
         self.requests((stream, peer), activity, is_http2, handler, ended)
             .await
@@ -330,22 +375,22 @@ impl ConnectionServer {
 
     async fn requests<H: RequestHandler>(
         &self,
-        (stream, peer): (impl AsyncRead + AsyncWrite + Unpin + Send + 'static, IpAddr),
+        (stream, peer): (
+            impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+            ConnectionInfo,
+        ),
         activity: &Arc<ConnectionActivity>,
         is_http2: bool,
         handler: Arc<H>,
         ended: watch::Receiver<()>,
     ) -> Result<(), ConnectionError> {
         activity.rests();
-        let (part, running) = (Arc::<MemoryAccount>::default(), Arc::clone(activity));
-        let service = service_fn(move |mut request: Request<Incoming>| {
-            if H::NEEDS_PEER {
-                request.extensions_mut().insert(peer);
-            }
-            let (handler, part) = (Arc::clone(&handler), Arc::clone(&part));
+        let (peer, running) = (Arc::new(peer), Arc::clone(activity));
+        let service = service_fn(move |request: Request<Incoming>| {
+            let (handler, peer) = (Arc::clone(&handler), Arc::clone(&peer));
             let at_work = running.begins();
             async move {
-                let mut response = handler.handle(request, &part).await;
+                let mut response = handler.handle(request, &peer).await;
                 if let Some(streamed) = response.extensions_mut().remove::<StreamedResponse>() {
                     streamed.hold(at_work);
                 }

@@ -33,6 +33,8 @@
 //! | [`pipeline`], [`outcome`] | processes a delivery and chooses the response |
 //! | [`rejects`] | the most recent rejections of each source |
 //! | [`http`] | the listeners |
+//! | [`tls`] | the listeners' certificates, ACME and client certificates |
+//! | [`sender`] | finds the sender's address behind proxies |
 //! | [`config`] | parses and validates the configuration |
 //! | [`telemetry`] | metrics and log rate limits |
 //! | [`service`] | starts, monitors, reloads and drains the gateway, and the worker of `hookgate-consumer` beside it |
@@ -54,10 +56,10 @@
 //! pipeline backup
 //! rejects
 //! outcome tenants pressure spill
-//! embedded providers
+//! embedded providers tls
 //! backend telemetry
 //! store queue
-//! delivery inspect readiness failpoint
+//! delivery inspect readiness failpoint sender
 //! ```
 //!
 //! # Invariants
@@ -94,6 +96,7 @@ pub mod providers;
 pub mod queue;
 pub mod readiness;
 pub mod rejects;
+pub mod sender;
 pub mod service;
 pub mod spill;
 pub mod store;
@@ -101,3 +104,4 @@ pub mod telemetry;
 pub mod tenants;
 #[cfg(test)]
 mod testing;
+pub mod tls;

@@ -25,6 +25,8 @@ pub enum Outcome {
     Rejected(RejectKind),
     /// The tenant or the source does not exist. The two cases get the same response.
     UnknownSource,
+    /// The source does not allow the sender's address or client certificate.
+    Forbidden,
     /// Sources do not accept the request's HTTP method.
     Method,
     /// The body, or the queue message built from it, exceeds the size limit.
@@ -91,7 +93,9 @@ impl Outcome {
             Self::Duplicate(_) => OutcomeLabel::Duplicate,
             Self::InFlight => OutcomeLabel::InFlight,
             Self::Handshake(_) => OutcomeLabel::Handshake,
-            Self::Rejected(_) | Self::UnknownSource | Self::Method => OutcomeLabel::Rejected,
+            Self::Rejected(_) | Self::UnknownSource | Self::Forbidden | Self::Method => {
+                OutcomeLabel::Rejected
+            }
             Self::TooLarge => OutcomeLabel::TooLarge,
             Self::TooSlow => OutcomeLabel::TooSlow,
             Self::Overloaded { .. } => OutcomeLabel::Overloaded,
@@ -165,6 +169,7 @@ impl Outcome {
                 answer => answer,
             },
             Self::UnknownSource => error(404, "no such source"),
+            Self::Forbidden => error(403, "sender not allowed"),
             Self::Method => {
                 let mut answer = error(405, "method not allowed");
                 answer.headers.push((

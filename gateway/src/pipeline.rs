@@ -171,6 +171,8 @@ struct PendingEvent {
     tokens: Vec<CarriedSecret>,
     /// The JSON pointers and values by which the history finds the event.
     search_fields: Vec<(String, String)>,
+    /// The sender's address, for the history.
+    sender: Option<std::net::IpAddr>,
     response: Response,
     ttl: Duration,
     deadline: Instant,
@@ -562,6 +564,8 @@ impl PendingEvent {
             is_body_signed: self.is_body_signed,
             hidden_parameters: ready.map_or(&[], |ready| &ready.identity.hidden_parameters),
             tokens: &self.tokens,
+            sender: self.sender,
+            trace: hookgate_trace::Trace::of(self.delivery.id),
             tenant_version: self.source.tenant_version,
         }
     }

@@ -9,12 +9,14 @@ mod request;
 
 use std::cmp::Reverse;
 use std::collections::{HashMap, VecDeque};
+use std::net::IpAddr;
 use std::num::NonZeroU32;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use governor::{DefaultDirectRateLimiter, Quota, RateLimiter};
 use hookgate_history::{DeliveryRecord, Recorder};
+use hookgate_process::log::LogContext;
 use serde::Serialize;
 use uuid::Uuid;
 
@@ -54,6 +56,8 @@ pub struct RejectedDelivery {
     pub received_at: u64,
     /// The source as `tenant/source`, or `None` if the path matched no source.
     pub source: Option<String>,
+    /// The sender's address.
+    pub sender: Option<IpAddr>,
     /// The HTTP status of the response.
     pub status: u16,
     /// The reason for the rejection.
@@ -148,6 +152,7 @@ impl RejectedDelivery {
             delivery,
             received_at,
             source: source.map(|source| format!("{}/{}", source.tenant, source.name)),
+            sender: LogContext::current_sender(),
             status: outcome.clone().answer(manifest).status,
             cause,
             request,

@@ -7,6 +7,7 @@
 mod api;
 pub(crate) mod backends;
 mod backlog_limit;
+mod certificates;
 mod change;
 mod check;
 mod compilers;
@@ -33,7 +34,6 @@ use hookgate_plugin_host::keys::KeyCache;
 use hookgate_process::admin::AdminAccess;
 use hookgate_process::clock::{SharedClock, SystemClock};
 use tokio::runtime::Runtime;
-use tokio_rustls::TlsAcceptor;
 
 use crate::config::aws_environment::AwsEnvironment;
 use crate::config::s3_cache::LastGoodCopy;
@@ -45,6 +45,7 @@ use crate::telemetry::{SharedTelemetry, Telemetry, target};
 use crate::tenants::Tenants;
 use api::ApiService;
 use backends::{BackendFindings, Backends};
+use certificates::Certificates;
 use consumers::ConsumerListenerConfig;
 use reload::Reloader;
 use start::{GatewayParts, ProblemPolicy, StartInputs, StartStage};
@@ -119,7 +120,7 @@ pub struct Addresses {
 pub struct Service {
     runtime: Runtime,
     live: Arc<ArcSwap<ActiveConfig>>,
-    tls: Option<TlsAcceptor>,
+    certificates: Arc<Certificates>,
     gateway: Arc<Gateway<Backends>>,
     readiness: Arc<Readiness>,
     /// The findings from inspecting the backends at startup.
@@ -129,7 +130,6 @@ pub struct Service {
     consumers: ConsumerListenerConfig,
     worker: Arc<WorkerHost>,
     api: Option<Arc<ApiService>>,
-    api_tls: Option<TlsAcceptor>,
     /// The shared parking store, if the workers are other processes.
     remote_parking: Result<Option<ParkingHandle>, backlog_limit::UnusableStore>,
 }
@@ -285,6 +285,7 @@ impl Service {
         let tenants = parts.tenants;
         telemetry.sources(tenants.unavailable(), tenants.forgeable());
         let settings = &parts.loaded.settings;
+        let certificates = Certificates::new(settings, parts.certificates, &clock, &telemetry);
         let access = AdminAccess {
             hosts: settings.admin_hosts.clone(),
             token: parts.admin_token,
@@ -331,12 +332,12 @@ impl Service {
             Arc::clone(&live),
             (Arc::clone(&gateway), Arc::clone(&worker), api.clone()),
             Arc::clone(&readiness),
-            Arc::clone(&parts.consumers.keys),
+            (Arc::clone(&parts.consumers.keys), Arc::clone(&certificates)),
         );
         Ok(Self {
             runtime,
             live,
-            tls: parts.tls,
+            certificates,
             gateway,
             readiness,
             look,
@@ -345,13 +346,13 @@ impl Service {
             consumers: parts.consumers,
             worker,
             api,
-            api_tls: parts.api_tls,
             remote_parking,
         })
     }
 
     /// Serves until SIGTERM or SIGINT, then drains. Calls `tell` with the addresses once all listeners are open.
     pub fn serve(mut self, tell: impl FnOnce(&Addresses)) -> Result<(), ServiceError> {
+        let _traces = hookgate_trace::start("hookgate");
         let access = std::mem::take(&mut self.access);
         let consumers = std::mem::take(&mut self.consumers);
         let served = self.serve_all(access, consumers, tell);

@@ -4,6 +4,7 @@
 //! The counters that every delivery updates are looked up once, when the source is created. Each update then costs one
 //! atomic addition.
 
+mod certificates;
 mod consumers;
 mod labels;
 mod log_limit;
@@ -19,7 +20,8 @@ use std::time::Duration;
 use hookgate_control::ControlMetrics;
 use hookgate_history::RecorderMetrics;
 use hookgate_plugin_host::keys::FetchObserver;
-use hookgate_process::log::{LogPermit, LogRateLimit};
+use hookgate_process::log::{LogContext, LogPermit, LogRateLimit};
+use hookgate_trace::Trace;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
@@ -81,6 +83,7 @@ pub struct Telemetry {
     history: RecorderMetrics,
     control: ControlMetrics,
     pub(crate) payloads: payloads::PayloadMetrics,
+    pub(crate) certificates: certificates::CertificateMetrics,
     sources_unavailable: Gauge,
     sources_forgeable: Gauge,
     steps: [Histogram; Step::ALL.len()],
@@ -216,10 +219,15 @@ impl Telemetry {
         self.connection_lines.line(kind)
     }
 
-    /// Records the duration of one processing step of a delivery.
+    /// Records the duration of one processing step of the current delivery, also in its trace.
     pub fn step(&self, source: &SourceMetrics, step: Step, took: Duration) {
         self.steps[step as usize].observe(took.as_secs_f64());
         source.step(step, took);
+        if hookgate_trace::is_on()
+            && let Some(trace) = LogContext::current_delivery().and_then(Trace::of)
+        {
+            trace.step(step.name(), took);
+        }
     }
 
     /// Counts a rejected delivery.

@@ -17,7 +17,9 @@ use serde::Deserialize;
 
 use crate::delivery::signatures::KeptSignatures;
 use crate::delivery::{EventPart, Name, Ordering};
+use crate::sender::AddressRanges;
 use crate::telemetry::SourceMetrics;
+use crate::tls::ClientCertificateRule;
 pub use quota::{RateLimit, TenantLimits, TenantQuota};
 
 /// All sources, indexed by tenant name and source name.
@@ -27,9 +29,23 @@ pub struct Tenants {
     by_tenant: Arc<HashMap<Name, TenantSources>>,
     /// The tenants of the management API, which change one at a time.
     managed: HashTrieMapSync<Name, TenantSources>,
+    /// The numbers of sources that require a client certificate, in the file and in the management API.
+    with_client_certificate: (usize, usize),
 }
 
 type TenantSources = HashMap<Name, Arc<Source>>;
+
+fn count_client_certificates<'a>(sources: impl IntoIterator<Item = &'a Arc<Source>>) -> usize {
+    sources
+        .into_iter()
+        .filter(|source| {
+            source
+                .state
+                .as_ref()
+                .is_ok_and(|ready| ready.senders.certificate.is_some())
+        })
+        .count()
+}
 
 impl Tenants {
     /// Returns only the tenants of the configuration file.
@@ -37,6 +53,7 @@ impl Tenants {
     pub fn of_file(&self) -> Self {
         Self {
             by_tenant: Arc::clone(&self.by_tenant),
+            with_client_certificate: (self.with_client_certificate.0, 0),
             ..Self::default()
         }
     }
@@ -47,6 +64,10 @@ impl Tenants {
         Self {
             by_tenant: Arc::clone(&file.by_tenant),
             managed: self.managed.clone(),
+            with_client_certificate: (
+                file.with_client_certificate.0,
+                self.with_client_certificate.1,
+            ),
         }
     }
 
@@ -58,6 +79,11 @@ impl Tenants {
             .map(|source| (source.name.clone(), Arc::clone(source)));
         Self {
             by_tenant: Arc::clone(&self.by_tenant),
+            with_client_certificate: (
+                self.with_client_certificate.0,
+                self.with_client_certificate.1 + count_client_certificates(sources)
+                    - count_client_certificates(self.managed(tenant)),
+            ),
             managed: match sources.is_empty() {
                 true => self.managed.remove(tenant),
                 false => self.managed.insert(tenant.clone(), by_name.collect()),
@@ -85,6 +111,11 @@ impl Tenants {
     /// Returns the source at `/in/{tenant}/{source}`.
     pub fn find(&self, tenant: &str, source: &str) -> Option<&Arc<Source>> {
         self.tenant(tenant)?.get(source)
+    }
+
+    /// Returns whether any source requires a client certificate.
+    pub fn need_client_certificates(&self) -> bool {
+        self.with_client_certificate != (0, 0)
     }
 
     /// Returns the number of unavailable sources.
@@ -158,6 +189,10 @@ impl<S: Into<Arc<Source>>> FromIterator<S> for Tenants {
             of_tenant.insert(source.name.clone(), source);
         }
         Self {
+            with_client_certificate: (
+                count_client_certificates(by_tenant.values().flat_map(HashMap::values)),
+                0,
+            ),
             by_tenant: Arc::new(by_tenant),
             ..Self::default()
         }
@@ -182,12 +217,23 @@ pub struct Source {
     pub tenant_version: Option<u64>,
 }
 
+/// The conditions that a sender must meet before its request's body is read.
+#[derive(Default)]
+pub struct SenderRules {
+    /// The allowed addresses, if they are restricted.
+    pub addresses: Option<AddressRanges>,
+    /// The required client certificate, if any.
+    pub certificate: Option<Arc<ClientCertificateRule>>,
+}
+
 /// The plugin and settings of a source that is able to authenticate deliveries.
 pub struct ReadySource {
     /// The provider's plugin.
     pub plugin: Arc<dyn Plugin>,
     /// The source's configuration, which is passed to each plugin call.
     pub setup: Arc<SourceSetup>,
+    /// Who may send to the source.
+    pub senders: SenderRules,
     /// The headers that carry signatures. They are omitted from queue messages unless `kept_signatures` is set.
     pub signature_headers: Vec<HeaderName>,
     /// Set if messages keep the provider's signature.

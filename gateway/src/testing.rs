@@ -120,6 +120,7 @@ pub(crate) fn source(
         tenant,
         name,
         state: Ok(ReadySource {
+            senders: crate::tenants::SenderRules::default(),
             plugin: Arc::<FakePlugin>::clone(plugin),
             setup: Arc::default(),
             signature_headers: Vec::new(),

@@ -18,11 +18,14 @@ pub(super) fn run(
     out: &mut dyn Write,
     err: &mut dyn Write,
 ) -> Result<(), CommandError> {
-    let problems = match source.load_either(offline)? {
+    let mut problems = match source.load_either(offline)? {
         Ok(loaded) if offline => loaded.problems,
         Ok(loaded) => check_backends(loaded)?,
         Err(problems) => problems,
     };
+    problems.add_all(Vec::from_iter(
+        hookgate_trace::problem().map(|what| Problem::warning(KeyPath::new(&[]), what)),
+    ));
     if problems.has_errors() {
         return Err((CONFIG, problems.to_string()));
     }

@@ -17,6 +17,7 @@ use crate::destination::pace::Pace;
 use crate::outcome::{FailedAttempt, Failure};
 use crate::parking::Parking;
 use crate::routing::{ActiveDestination, Routing};
+use crate::telemetry::trace::AttemptSpan;
 use crate::work::Processor;
 use crate::work::tenants::is_held;
 
@@ -114,7 +115,14 @@ impl<D: Deliver, P: Parking> Attempt<D, P> {
             return AttemptEnd::Deferred;
         }
         let (mut response, began) = (telemetry.history.capture(event), Instant::now());
-        let outcome = destination.send(event, &mut response).await;
+        let span = AttemptSpan::start(event, name);
+        let traced = span.as_ref().map(|span| span.propagate(event));
+        let outcome = destination
+            .send(traced.as_deref().unwrap_or(event), &mut response)
+            .await;
+        if let Some(span) = span {
+            span.end(&outcome);
+        }
         let is_repeat = response.is_repeat;
         telemetry.history.replayed(
             self.replay.id,

@@ -18,6 +18,7 @@ use crate::parking::backlog::record::FailureHistory;
 use crate::parking::{FailureRecord, Parking};
 use crate::retries::{NextStep, Retries, expiry_message};
 use crate::routing::ActiveDestination;
+use crate::telemetry::trace::AttemptSpan;
 use crate::{clock, failpoint, program};
 
 /// The maximum length of a stored error message in bytes. A handler's error could otherwise exceed DynamoDB's item size
@@ -274,6 +275,7 @@ impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
                 .attempt(resolved.as_deref().unwrap_or(event), turn)
                 .await;
             let Err(failed) = outcome else {
+                self.work.telemetry.delivered(event.context.received_at);
                 self.log_delivery(outage);
                 return Ok(());
             };
@@ -320,7 +322,15 @@ impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
     ) -> (Result<(), FailedAttempt>, &'static str) {
         let telemetry = &self.work.telemetry;
         let (mut response, began) = (telemetry.history.capture(self.event), Instant::now());
-        let outcome = self.destination.attempt(event, turn, &mut response).await;
+        let span = AttemptSpan::start(event, self.name);
+        let traced = span.as_ref().map(|span| span.propagate(event));
+        let outcome = self
+            .destination
+            .attempt(traced.as_deref().unwrap_or(event), turn, &mut response)
+            .await;
+        if let Some(span) = span {
+            span.end(&outcome);
+        }
         telemetry.history.attempted(
             (self.event, self.name),
             &outcome,

@@ -222,6 +222,7 @@ pub(crate) struct TimelineEntry {
     pub replay: Option<u64>,
     pub status: Option<u16>,
     pub latency_ms: Option<f64>,
+    pub sender: Option<String>,
     pub detail: Option<String>,
 }
 
@@ -235,6 +236,7 @@ pub(crate) struct Rejection {
     pub kind: String,
     pub reason: Option<String>,
     pub hint: Option<String>,
+    pub sender: Option<String>,
     pub diagnosis: BTreeMap<String, String>,
 }
 

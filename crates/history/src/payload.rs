@@ -72,6 +72,8 @@ pub struct Payload {
     pub flags: Vec<String>,
     /// The body, exactly as it was queued.
     pub body: Vec<u8>,
+    /// The sender's address, which the timeline shows.
+    pub(crate) sender: Option<std::net::IpAddr>,
 }
 
 /// The signatures that were masked in a [`Payload`].
@@ -189,6 +191,7 @@ pub(crate) fn decode(stored: &[u8]) -> Result<(Payload, Signatures)> {
         .iter()
         .map(|(name, value)| (&**name, &**value));
     let payload = Payload {
+        sender: hookgate_message::sender(&message),
         request,
         headers: own
             .chain(forwarded)

@@ -58,7 +58,7 @@ pub struct DeliveryRecord {
     pub id: String,
     /// The status of a rejection, or 0 for a duplicate.
     pub status: u16,
-    /// A rejection as a JSON object, with its `kind` and `reason`.
+    /// A rejection as a JSON object, with its `kind`, `reason` and `sender`. The object of a duplicate has only `sender`.
     pub rejection: Vec<u8>,
 }
 

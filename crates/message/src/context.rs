@@ -2,6 +2,7 @@
 //! CloudEvents attribute.
 
 use std::borrow::Cow;
+use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -60,6 +61,20 @@ pub fn tenant_version(message: &Message) -> Option<u64> {
     serde_json::from_str::<Versioned>(message.attribute(attribute::HOOKGATE)?)
         .ok()?
         .tenant_version
+}
+
+/// Returns the key `sender` of the `hookgate` attribute: the IP address from which the delivery came. Only a gateway with a
+/// history writes it.
+pub fn sender(message: &Message) -> Option<IpAddr> {
+    #[derive(Deserialize)]
+    struct WithSender {
+        sender: IpAddr,
+    }
+    Some(
+        serde_json::from_str::<WithSender>(message.attribute(attribute::HOOKGATE)?)
+            .ok()?
+            .sender,
+    )
 }
 
 /// The JSON in the `hookgate` message attribute, which describes the delivery (the inbound webhook request).

@@ -3,7 +3,7 @@
 //! | module | contents |
 //! |---|---|
 //! | [`address`] | the private-address filter, and a DNS resolver that applies it |
-//! | [`tls`] | rustls configuration for clients and servers |
+//! | [`tls`] | rustls configuration for clients, and PEM parsing |
 //! | [`client`] | the pooled outbound HTTP client |
 //! | [`proxy`] | the `proxy` setting, which selects a forward proxy for each request |
 //! | [`forward`] | converts an event into the request that an application receives |

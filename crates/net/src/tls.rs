@@ -1,7 +1,6 @@
 //! TLS configuration. Every connection uses rustls with the `ring` provider.
 
 pub mod pem;
-pub mod server;
 pub mod verifier;
 
 use std::sync::{Arc, OnceLock};

@@ -155,7 +155,7 @@ fn exists(place: &SecretRef, fetched: &AwsEnvironment) -> bool {
 /// different variable than the other SDKs.
 fn exports(id: &str, secret: &str, settings: &Settings, out: &mut dyn Write) -> io::Result<()> {
     let endpoint = match &settings.consumers {
-        Some(listener) if listener.tls.is_some() => {
+        Some(listener) if listener.is_tls => {
             format!("https://{}", connectable(listener.listen))
         }
         Some(listener) => format!("http://{}", connectable(listener.listen)),

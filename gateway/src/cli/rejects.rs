@@ -200,7 +200,7 @@ fn row(reject: &Value) -> [String; 6] {
 fn show(reject: &Value, out: &mut dyn Write) -> io::Result<()> {
     let mut line = |name: &str, value: &str| writeln!(out, "{name:<13}{value}");
     line("time", &time(reject))?;
-    for name in ["delivery", "source", "status", "kind", "reason"] {
+    for name in ["delivery", "source", "sender", "status", "kind", "reason"] {
         line(name, &text(&reject[name]))?;
     }
     for (name, clue) in clues(reject) {

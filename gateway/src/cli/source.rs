@@ -3,12 +3,13 @@
 
 use std::sync::Arc;
 
-use hookgate_net::tls::server as tls;
+use hookgate_net::address::connectable;
 use hookgate_plugin_host::{Sandbox, SandboxError, SourceSetup, WasmPlugin};
 use hookgate_process::clock::{SharedClock, SystemClock};
 
 use crate::config::aws_environment::AwsEnvironment;
 use crate::config::problem::nearest;
+use crate::config::tls::TlsListener;
 use crate::config::{LoadedConfig, Problems, Settings};
 use crate::http::client::{Endpoint, UrlError};
 use crate::providers::registry::Registry;
@@ -63,23 +64,26 @@ fn known(named: &str, mut all: Vec<String>) -> String {
 
 /// Returns the endpoint at which the gateway receives deliveries: `to` if given, or else the configured listen address.
 pub(super) fn gateway(to: Option<&str>, settings: &Settings) -> Result<Endpoint, SourceError> {
-    let own = settings.tls.as_ref().map(tls::own_certificate).transpose();
+    let own = settings.own_certificate(TlsListener::Ingress);
+    let proxy_protocol = to.is_none()
+        && settings.proxies.proxy_protocol
+        && settings
+            .proxies
+            .ranges
+            .contains(connectable(settings.listen).ip());
     let (url, own) = if let Some(to) = to {
         // `--to` may name a different gateway, so an unreadable local certificate is not an error.
         (to.to_owned(), own.ok().flatten())
     } else {
         let own = own.map_err(|error| SourceError::Tls(error.to_string()))?;
         let scheme = if own.is_some() { "https" } else { "http" };
-        (
-            format!(
-                "{scheme}://{}",
-                hookgate_net::address::connectable(settings.listen)
-            ),
-            own,
-        )
+        (format!("{scheme}://{}", connectable(settings.listen)), own)
     };
     match Endpoint::of_url(&url, own) {
-        Ok((destination, target)) if target == "/" => Ok(destination),
+        Ok((destination, target)) if target == "/" => Ok(Endpoint {
+            proxy_protocol,
+            ..destination
+        }),
         Err(UrlError::Tls(error)) => Err(SourceError::Tls(error.to_string())),
         _ => Err(SourceError::Address(url)),
     }

@@ -11,7 +11,6 @@ use hookgate_control::{
     ControlSettings, EncryptionKey, Keyring, Location, SingleSignOn, TenantDocument, TokenDigest,
 };
 use hookgate_net::address::is_local_host;
-use hookgate_net::tls::server::TlsFiles;
 use hookgate_process::admin::AdminToken;
 use serde::Deserialize;
 
@@ -29,9 +28,9 @@ pub(crate) struct Api {
     /// The IP address and port to listen on. Default `"127.0.0.1:8082"`.
     pub listen: String,
     /// As `server.tls_certificate`, for this listener. Default: no TLS.
-    pub tls_certificate: Option<PathBuf>,
+    pub tls_certificate: Option<String>,
     /// As `server.tls_key`. Required with `tls_certificate`.
-    pub tls_key: Option<PathBuf>,
+    pub tls_key: Option<String>,
     /// A secret reference to an admin token of at least 16 characters, with which you create the other tokens. Default:
     /// none, so only the tokens in the control store work.
     pub admin_token: Option<SecretRef>,
@@ -81,8 +80,8 @@ impl Default for Api {
 pub struct ApiSettings {
     /// The listener's address.
     pub listen: SocketAddr,
-    /// The listener's certificate and key.
-    pub tls: Option<TlsFiles>,
+    /// Whether the listener uses TLS.
+    pub is_tls: bool,
     /// The directory of the embedded store or of the snapshot.
     pub directory: PathBuf,
     /// Whether the store is in PostgreSQL.

@@ -11,13 +11,17 @@ use hookgate_plugin_host::crypto::KeyForm;
 use serde::Deserialize;
 use units::{Rate, Size, Time, Ttl};
 
+use super::acme::Acme;
 use super::api::Api;
 use super::aws::Aws;
 use super::limits::Limits;
 use super::queue::Queue;
 use super::secret::{SecretRef, SecretRefs};
+use super::senders::ClientCertificate;
 use super::store::Store;
+use super::tls::Certificate;
 use crate::delivery::Ordering;
+use crate::sender::ForwardedHeader;
 use crate::tenants::{
     ClaimOutage, InFlightPolicy, NoEventId, OverloadPolicy, RepeatPolicy, SameIdPolicy,
 };
@@ -72,11 +76,22 @@ pub(crate) struct Config {
 pub(crate) struct Server {
     /// The IP address and port to listen on. Default `"127.0.0.1:8080"`. Port 0 selects a free port.
     pub listen: String,
-    /// The TLS certificate and its intermediate certificates in PEM format, as a file path or as `"env:NAME"` for an
-    /// environment variable. Default: no TLS. Clients can use HTTP/2 or HTTP/1.1, with or without TLS.
-    pub tls_certificate: Option<PathBuf>,
-    /// The certificate's private key in PEM format, as a file path or `"env:NAME"`. Required with `tls_certificate`.
-    pub tls_key: Option<PathBuf>,
+    /// The TLS certificate and its intermediate certificates in PEM format, as a file path or a secret reference. It is
+    /// [reloaded](../guides/tls.md) when it changes. Default: no TLS. Clients can use HTTP/2 or HTTP/1.1, with or without TLS.
+    pub tls_certificate: Option<String>,
+    /// The certificate's private key in PEM format, as a file path or a secret reference. Required with `tls_certificate`.
+    pub tls_key: Option<String>,
+    /// Further certificates, by name.
+    pub certificates: BTreeMap<String, Certificate>,
+    /// Automatic certificates.
+    pub acme: Option<Acme>,
+    /// The IP addresses or CIDR ranges of the [proxies](../guides/proxies.md) that may name the sender. Default: none.
+    pub trusted_proxies: Vec<String>,
+    /// The header to which those proxies append: `"x-forwarded-for"` or `"forwarded"`. Default: either. If both are then present
+    /// and disagree, the sender is unknown.
+    pub forwarded_header: Option<ForwardedHeader>,
+    /// Whether those proxies must start each connection with a PROXY header of version 1 or 2. Default `false`.
+    pub proxy_protocol: bool,
     /// Maximum size of a request body, unless its source has its own `max_body`. Default `"1MiB"`. Larger requests get 413.
     pub max_body: Option<Size>,
     /// Maximum size of the request line and headers. Default `"32KiB"`. Values below 8 KiB are treated as 8 KiB. Larger
@@ -99,8 +114,7 @@ pub(crate) struct Server {
     /// Maximum number of open connections. Default 10000. Further connections wait to be accepted.
     pub max_connections: usize,
     /// Maximum number of open connections from one IP address. An IPv6 /64 network counts as one address. Further
-    /// connections are closed. Default 0 (no limit), because behind a load balancer or proxy all connections come from
-    /// its addresses.
+    /// connections are closed. Trusted proxies are exempt, but the address in a PROXY header counts. Default 0 (no limit).
     pub max_connections_per_address: usize,
     /// Maximum number of requests in flight, counted from the headers to the response. One source may use a quarter of
     /// this limit. Default 20000. Further requests get 503.
@@ -129,6 +143,11 @@ impl Default for Server {
             listen: "127.0.0.1:8080".into(),
             tls_certificate: None,
             tls_key: None,
+            certificates: BTreeMap::new(),
+            acme: None,
+            trusted_proxies: Vec::new(),
+            forwarded_header: None,
+            proxy_protocol: false,
             max_body: None,
             max_header_bytes: Size(limits.max_header_bytes),
             max_headers: limits.max_headers,
@@ -369,6 +388,11 @@ pub(crate) struct Source {
     /// Up to 16 JSON pointers into the body, such as `"/data/object/customer"`, by whose values `hookgate history search
     /// --field` finds later events. Default: none.
     pub search: Vec<String>,
+    /// The IP addresses or CIDR ranges from which deliveries are accepted. Others get 403 before their body is read. Behind a
+    /// proxy, this needs `server.trusted_proxies`. Default: all addresses.
+    pub allow_from: Option<Vec<String>>,
+    /// The certificate that a sender must present.
+    pub client_certificate: Option<ClientCertificate>,
 }
 
 impl Shape for Config {
@@ -379,6 +403,9 @@ impl Shape for Config {
             ["routes"] => false,
             [_]
             | ["api", "sso"]
+            | ["server", "acme" | "certificates"]
+            | ["server", "certificates", _]
+            | ["tenants", _, "sources", _, "client_certificate"]
             | ["tenants", _, "sources" | "limits"]
             | ["tenants", _, "sources", _] => true,
             _ => tables::is_worker_table(keys),

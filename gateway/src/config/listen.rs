@@ -8,9 +8,6 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
-use hookgate_net::tls::server::{self as tls, TlsFiles};
-use tokio_rustls::TlsAcceptor;
-
 use super::problem::{KeyPath, Problem, Problems};
 use super::queue::{Listen, SQS_MOST};
 use super::secret::{Environment, SecretRef};
@@ -28,8 +25,8 @@ const WORKER_RECEIVES: u32 = 100;
 pub struct ConsumerSettings {
     /// The address to listen on.
     pub listen: SocketAddr,
-    /// The certificate and key for TLS.
-    pub tls: Option<TlsFiles>,
+    /// Whether the listener uses TLS.
+    pub is_tls: bool,
     /// References to the secrets of the access keys, by key id.
     pub access_keys: BTreeMap<String, SecretRef>,
 }
@@ -69,7 +66,7 @@ pub(super) fn consumers(
     let keys = listen.access_keys.iter();
     Some(ConsumerSettings {
         listen: address(listen, problems),
-        tls: tls_files(listen, directory, problems),
+        is_tls: listen.tls_certificate.is_some(),
         access_keys: keys
             .map(|(id, at)| (id.clone(), at.below(directory)))
             .collect(),
@@ -87,27 +84,6 @@ fn address(listen: &Listen, problems: &mut Problems) -> SocketAddr {
         );
         SocketAddr::from(([127, 0, 0, 1], 0))
     })
-}
-
-fn tls_files(listen: &Listen, directory: &Path, problems: &mut Problems) -> Option<TlsFiles> {
-    let below = |path: &Path| match tls::variable(path) {
-        Some(_) => path.to_owned(),
-        None => directory.join(path),
-    };
-    let (given, missing) = match (&listen.tls_certificate, &listen.tls_key) {
-        (None, None) => return None,
-        (Some(certificate), Some(key)) => {
-            return Some(TlsFiles {
-                certificate: below(certificate),
-                key: below(key),
-            });
-        }
-        (Some(_), None) => ("tls_certificate", "tls_key"),
-        (None, Some(_)) => ("tls_key", "tls_certificate"),
-    };
-    let what = format!("`queue.listen.{missing}` must also be set");
-    problems.add_new(Problem::error(at(given), what));
-    None
 }
 
 /// Validates `[queue.embedded]` and returns the retention and visibility settings. `delivers` says whether the file
@@ -152,16 +128,12 @@ pub(super) fn policy(config: &Config, delivers: bool, problems: &mut Problems) -
 }
 
 impl LoadedConfig {
-    /// Loads the consumers' access keys and the listener's TLS acceptor. Reports a problem for each that cannot be
-    /// loaded.
-    pub fn consumers(
-        &self,
-        environment: &impl Environment,
-    ) -> (AccessKeys, Option<TlsAcceptor>, Problems) {
+    /// Loads the consumers' access keys. Reports a problem for each that cannot be loaded.
+    pub fn consumers(&self, environment: &impl Environment) -> (AccessKeys, Problems) {
         let mut problems = self.problems.none();
         let mut keys = AccessKeys::new();
         let Some(settings) = &self.settings.consumers else {
-            return (keys, None, problems);
+            return (keys, problems);
         };
         for (id, place) in &settings.access_keys {
             let path = at("access_keys").then(id);
@@ -196,16 +168,6 @@ impl LoadedConfig {
                 }
             }
         }
-        let acceptor = settings.tls.as_ref().and_then(|files| {
-            let loaded = tls::load(files).map_err(|error| {
-                let key = match error.is_of_key(files) {
-                    true => "tls_key",
-                    false => "tls_certificate",
-                };
-                problems.add(Problem::error(at(key), error.to_string()));
-            });
-            loaded.ok()
-        });
-        (keys, acceptor, self.located(problems))
+        (keys, self.located(problems))
     }
 }

@@ -119,9 +119,9 @@ pub(crate) struct Listen {
     pub address: String,
     /// The TLS certificate, in the same format as `server.tls_certificate`. Default: no TLS. Without TLS, requests are
     /// still signed, but messages are readable in transit.
-    pub tls_certificate: Option<PathBuf>,
+    pub tls_certificate: Option<String>,
     /// The certificate's private key, in the same format as `server.tls_key`. Required with `tls_certificate`.
-    pub tls_key: Option<PathBuf>,
+    pub tls_key: Option<String>,
     /// References (`"env:NAME"` or `"file:PATH"`) to the secrets of the access keys, by key id. Each secret needs at
     /// least 16 characters. Required. `hookgate queue keys new` creates a key. Several keys can be valid at the same
     /// time, and changing them needs no restart.

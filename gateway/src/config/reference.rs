@@ -12,13 +12,16 @@ const SOURCE: &str = concat!(
     include_str!("aws.rs"),
     include_str!("limits.rs"),
     include_str!("api.rs"),
-    include_str!("sso.rs")
+    include_str!("sso.rs"),
+    include_str!("tls.rs"),
+    include_str!("acme.rs"),
+    include_str!("senders.rs")
 );
 
 const INTRO: &str = "\
 # Configuration
 
-<!-- Generated from the comments in gateway/src/config/{file,store,queue,aws,limits,api,sso}.rs. After changing them, run:
+<!-- Generated from the comments in gateway/src/config/*.rs. After changing them, run:
      UPDATE=1 make test FILTER=config::reference -->
 
 This page describes the sections of `hookgate.toml` that receive and queue events. The sections that deliver them, such as
@@ -41,7 +44,8 @@ secrets.secret = [\"env:GITHUB_WEBHOOK_SECRET\"]
 ";
 
 /// The types that are written as strings.
-const ENUMS: [&str; 12] = [
+const ENUMS: [&str; 13] = [
+    "ForwardedHeader",
     "StoreKind",
     "QueueKind",
     "Ordering",

@@ -81,11 +81,12 @@ fn remove_gateway(settings: &mut Settings) {
         .admin_listen
         .unwrap_or(settings.admin_listen);
     if let Some(api) = &mut settings.api {
-        (api.tls, api.admin_token) = (None, None);
+        api.admin_token = None;
     }
     settings.sources.clear();
     settings.pins.clear();
-    settings.tls = None;
+    settings.certificates.clear();
+    settings.acme = None;
     settings.claim_ttl = None;
     settings.drain_delay = std::time::Duration::ZERO;
     settings.fetch.certificate_authorities = None;
@@ -104,11 +105,7 @@ fn remove_gateway(settings: &mut Settings) {
 fn listener(mut consumers: ConsumerSettings) -> Option<WorkerQueue> {
     let keys = &mut consumers.access_keys;
     let (key_id, secret) = keys.remove_entry("worker").or_else(|| keys.pop_first())?;
-    let scheme = if consumers.tls.is_some() {
-        "https"
-    } else {
-        "http"
-    };
+    let scheme = if consumers.is_tls { "https" } else { "http" };
     Some(WorkerQueue::Listener {
         origin: format!("{scheme}://{}", connectable(consumers.listen)),
         key_id,

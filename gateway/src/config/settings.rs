@@ -12,7 +12,6 @@ use std::time::Duration;
 use hookgate_consumer::hosted::WorkerSections;
 use hookgate_net::aws::AwsSettings;
 use hookgate_net::proxy::Proxy;
-use hookgate_net::tls::server::TlsFiles;
 use hookgate_payloads::PayloadLocation;
 use hookgate_plugin_host::crypto::KeyForm;
 use hookgate_plugin_host::keys::HostPattern;
@@ -22,14 +21,18 @@ use super::api::ApiSettings;
 use super::listen::ConsumerSettings;
 use super::problem::KeyPath;
 use super::secret::SecretRef;
+use super::senders::SenderSettings;
+use super::tls::CertificateSettings;
 use crate::delivery::{Name, Ordering};
 use crate::pipeline::Timing;
 use crate::providers::registry::PinnedDigests;
 use crate::queue::consume::QueuePolicy;
+use crate::sender::TrustedProxies;
 use crate::tenants::{
     ClaimOutage, InFlightPolicy, NoEventId, OverloadPolicy, RepeatPolicy, SameIdPolicy,
     SourceHistory, TenantLimits,
 };
+use crate::tls::acme::AcmeSettings;
 use crate::{http, pressure};
 
 pub use super::queue::{QUEUE_LISTEN, QueueSettings};
@@ -109,8 +112,14 @@ pub struct Settings {
     pub admin_token: Option<SecretRef>,
     /// The management API, if it is on.
     pub api: Option<ApiSettings>,
-    /// The certificate and key for TLS.
-    pub tls: Option<TlsFiles>,
+    /// Whether deliveries are received over TLS.
+    pub is_tls: bool,
+    /// The certificates of all listeners.
+    pub certificates: Vec<CertificateSettings>,
+    /// The settings of automatic certificates, if they are on.
+    pub acme: Option<AcmeSettings>,
+    /// The proxies that may name a delivery's sender.
+    pub proxies: TrustedProxies,
     /// The limits on connections and requests.
     pub http: http::ConnectionLimits,
     /// How long the gateway keeps serving after SIGTERM.
@@ -201,13 +210,18 @@ impl Settings {
             .chain(self.access_keys())
             .chain(&self.worker.secrets)
             .chain(&self.worker.history_secrets)
+            .chain(
+                self.certificates
+                    .iter()
+                    .flat_map(|own| [&own.files.certificate, &own.files.key]),
+            )
             .chain(self.api.iter().flat_map(ApiSettings::secrets))
     }
 
     /// Returns the secret references of all sources.
     pub fn source_secrets(&self) -> impl Iterator<Item = &SecretRef> {
         let sources = self.sources.iter();
-        sources.flat_map(|source| source.secrets.values().flatten())
+        sources.flat_map(SourceSettings::references)
     }
 
     /// Returns the secret references of the consumers' access keys.
@@ -249,20 +263,16 @@ impl Settings {
             sections.push("the queue's retention, water marks and `max_receives`");
         }
         let listener = |settings: &Self| {
-            settings.api.as_ref().map(|api| {
-                (
-                    api.listen,
-                    api.tls.clone(),
-                    api.directory.clone(),
-                    api.is_shared,
-                )
-            })
+            settings
+                .api
+                .as_ref()
+                .map(|api| (api.listen, api.is_tls, api.directory.clone(), api.is_shared))
         };
         if listener(self) != listener(&before) {
             sections.push("[api]");
             if let (Some(api), Some(fixed)) = (&mut self.api, &before.api) {
-                (api.listen, api.tls, api.directory) =
-                    (fixed.listen, fixed.tls.clone(), fixed.directory.clone());
+                (api.listen, api.is_tls, api.directory) =
+                    (fixed.listen, fixed.is_tls, fixed.directory.clone());
             }
         }
         macro_rules! keep {
@@ -276,7 +286,7 @@ impl Settings {
             };
         }
         keep! {
-            "[server]": listen, tls, http, drain_delay;
+            "[server]": listen, is_tls, acme, proxies, http, drain_delay;
             "[admin]": admin_listen, admin_hosts, admin_token;
             "[plugins]": plugin;
             "[store] and [queue]": backend, timing, max_message, worker_queue;
@@ -354,6 +364,8 @@ pub struct SourceSettings {
     pub name: Name,
     /// The tenant's limits.
     pub limits: TenantLimits,
+    /// The restrictions on senders.
+    pub senders: SenderSettings,
     /// The plugin's name.
     pub plugin: String,
     /// References to the active values of each secret, by secret name.
@@ -408,6 +420,14 @@ pub struct SourceSettings {
 }
 
 impl SourceSettings {
+    /// Returns the references to the source's secrets, and to the authority of its client certificates.
+    pub fn references(&self) -> impl Iterator<Item = &SecretRef> {
+        self.secrets
+            .values()
+            .flatten()
+            .chain(&self.senders.authority)
+    }
+
     /// Returns the key path of this source's table in the configuration.
     pub fn path(&self) -> KeyPath {
         source_path(self.tenant.as_str(), self.name.as_str())

@@ -24,7 +24,9 @@ use super::problem::{KeyPath, Problem, Problems, Severity, nearest};
 use super::secret::Environment;
 use super::settings::{Settings, SourceSettings};
 use crate::telemetry::Telemetry;
-use crate::tenants::{ReadySource, Source, SourcePolicy, TenantQuota, Tenants, UnavailableSource};
+use crate::tenants::{
+    ReadySource, SenderRules, Source, SourcePolicy, TenantQuota, Tenants, UnavailableSource,
+};
 use secrets::SourceSecrets;
 
 pub use plugins::PluginCatalog;
@@ -116,6 +118,11 @@ fn prepare(
     problems.extend(payloads::apply(&mut policy, source, manifest, settings));
     let secrets = secrets::read(source, manifest, environment, &path, &mut problems);
     problems.extend(policy::check(source, &policy, &provider, &settings.timing));
+    let senders = source
+        .senders
+        .rules(&path, settings.is_tls, environment)
+        .map_err(|problem| problems.push(problem))
+        .unwrap_or_default();
     let errors: Vec<_> = problems
         .iter()
         .filter(|p| p.severity == Severity::Error)
@@ -125,7 +132,14 @@ fn prepare(
     }
     let mut options = with_defaults(manifest, source);
     options.extend(key_names(source, manifest, &options, environment));
-    let ready = ready(source, Arc::clone(&plugin), secrets, options, about);
+    let ready = ready(
+        source,
+        Arc::clone(&plugin),
+        secrets,
+        senders,
+        options,
+        about,
+    );
     let found =
         options::try_out(source, &ready, &path).map(|found| options::merged(found, &mut problems));
     let state = match &found {
@@ -153,6 +167,7 @@ fn ready(
     source: &SourceSettings,
     plugin: Arc<dyn Plugin>,
     secrets: SourceSecrets,
+    senders: SenderRules,
     options: BTreeMap<String, String>,
     about: &SourceContext<'_>,
 ) -> ReadySource {
@@ -190,6 +205,7 @@ fn ready(
     ReadySource {
         plugin,
         setup: Arc::new(setup),
+        senders,
         signature_headers,
         kept_signatures,
         identity,

@@ -1,13 +1,12 @@
 //! The `[api.sso]` section and its validation.
 
-use std::net::IpAddr;
-
 use hookgate_control::SingleSignOn;
 use http::HeaderName;
 use ipnet::IpNet;
 use serde::Deserialize;
 
 use super::problem::{KeyPath, Problem, Problems};
+use crate::sender::AddressRanges;
 
 /// Signs users in to the console when a [single sign-on proxy](../guides/console-access.md#single-sign-on) names them in a
 /// header. It is off without this section.
@@ -29,16 +28,13 @@ fn at(key: &str) -> KeyPath {
 }
 
 fn range(text: &str) -> Result<IpNet, Problem> {
-    let address = text
-        .parse::<IpAddr>()
-        .map(|address| address.to_canonical().into());
-    let (what, hint) = match address.or_else(|_| text.parse::<IpNet>()) {
-        Ok(range) if range.prefix_len() > 0 => return Ok(range),
-        Ok(_) => (
+    let (what, hint) = match AddressRanges::parse_range(text) {
+        Some(range) if range.prefix_len() > 0 => return Ok(range),
+        Some(_) => (
             "would let every client choose its user",
             "list only the addresses of the proxy",
         ),
-        Err(_) => (
+        None => (
             "is not an IP address or a CIDR range",
             "write it as \"10.0.1.5\" or \"10.0.1.0/28\"",
         ),

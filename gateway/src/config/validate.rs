@@ -8,12 +8,11 @@ mod sources;
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use data_encoding::HEXLOWER_PERMISSIVE;
 use hookgate_net::aws::AwsSettings;
-use hookgate_net::tls::server::{self as tls, TlsFiles};
 use hookgate_plugin_host::SandboxLimits;
 
 use super::problem::{KeyPath, Problem, Problems, nearest};
@@ -21,7 +20,7 @@ use super::settings::{
     FetchSettings, PluginDirectory, Role, Settings, SourceSettings, WorkerQueue, WorkerSettings,
 };
 use super::units::Ttl;
-use super::{Config, limits, listen, sizes, worker};
+use super::{Config, limits, listen, senders, sizes, tls, worker};
 use crate::http;
 use crate::providers::registry::PinnedDigests;
 
@@ -43,6 +42,7 @@ pub(super) fn validate(mut config: Config, directory: &Path, problems: &mut Prob
         proxy: aws_proxy,
         ..config.aws.unchecked(queue_region, directory)
     };
+    let server = &config.server;
     let settings = Settings {
         role: Role::All,
         api: api::settings(config, &worker, directory, problems),
@@ -52,12 +52,15 @@ pub(super) fn validate(mut config: Config, directory: &Path, problems: &mut Prob
         admin_listen: address(&config.admin.listen, "admin", problems),
         admin_hosts: config.admin.hosts.clone(),
         admin_token: config.admin.token.as_ref().map(|at| at.below(directory)),
-        tls: tls(
-            "server",
-            [&config.server.tls_certificate, &config.server.tls_key].map(Option::as_ref),
-            directory,
-            problems,
-        ),
+        is_tls: server.tls_certificate.is_some()
+            || !server.certificates.is_empty()
+            || server.acme.is_some(),
+        certificates: tls::certificates(config, directory, problems),
+        acme: server
+            .acme
+            .as_ref()
+            .map(|acme| acme.settings(&backend, directory, problems)),
+        proxies: senders::proxies(server, problems),
         http: http_limits(config),
         drain_delay: config.server.drain_delay.0,
         plugin_directory: PluginDirectory::of(directory, config.plugins.directory.as_deref()),
@@ -214,31 +217,6 @@ fn fetch(config: &Config, directory: &Path, problems: &mut Problems) -> FetchSet
         addresses,
         proxy: super::proxy::read("fetch", config.fetch.proxy.as_deref(), directory, problems),
     }
-}
-
-/// Returns the locations of the certificate and its private key. Reports an error if only one of them is configured.
-fn tls(
-    section: &str,
-    [certificate, key]: [Option<&PathBuf>; 2],
-    directory: &Path,
-    problems: &mut Problems,
-) -> Option<TlsFiles> {
-    let (given, missing) = match (certificate, key) {
-        (None, None) => return None,
-        (Some(certificate), Some(key)) => {
-            let at = |path: &PathBuf| match tls::variable(path) {
-                Some(_) => path.clone(),
-                None => directory.join(path),
-            };
-            let (certificate, key) = (at(certificate), at(key));
-            return Some(TlsFiles { certificate, key });
-        }
-        (Some(_), None) => ("tls_certificate", "tls_key"),
-        (None, Some(_)) => ("tls_key", "tls_certificate"),
-    };
-    let what = format!("`{section}.{missing}` must also be set");
-    problems.add_new(Problem::error(KeyPath::new(&[section, given]), what));
-    None
 }
 
 /// Reports limits that are zero, which would block every request.

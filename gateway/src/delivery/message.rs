@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 use std::collections::HashSet;
+use std::net::IpAddr;
 use std::time::{Duration, UNIX_EPOCH};
 
 use hookgate_message::{
@@ -9,6 +10,7 @@ use hookgate_message::{
     NONCHARACTERS, POSSIBLE_DUPLICATE, Plugin, SAME_CONTENT, SAME_ID, SPILLED, attribute,
     is_queue_text,
 };
+use hookgate_trace::Trace;
 use http::header::CONNECTION;
 use http::{HeaderName, HeaderValue, Method};
 use serde::Serialize;
@@ -60,6 +62,10 @@ pub struct Envelope<'a> {
     pub tokens: &'a [CarriedSecret],
     /// The version of the tenant's settings, if the management API defines them.
     pub tenant_version: Option<u64>,
+    /// The sender's address, if the message is to have it.
+    pub sender: Option<IpAddr>,
+    /// The delivery's trace, which replaces the sender's.
+    pub trace: Option<Trace>,
 }
 
 /// The warnings that a message carries for consumers.
@@ -114,8 +120,10 @@ impl Envelope<'_> {
         optional(attribute::CONTENT_TYPE, self.header("content-type"));
         optional(
             attribute::TRACEPARENT,
-            self.header("traceparent")
-                .filter(|value| is_traceparent(value)),
+            self.trace.map(Trace::traceparent).or_else(|| {
+                self.header("traceparent")
+                    .filter(|value| is_traceparent(value))
+            }),
         );
         optional(attribute::HOOKGATE, Some(self.context(encoding)));
         Message {
@@ -217,6 +225,10 @@ impl Envelope<'_> {
         if let Some(version) = self.tenant_version {
             json.extend_from_slice(b",\"tenant_version\":");
             write_json(&mut json, &version);
+        }
+        if let Some(sender) = self.sender {
+            json.extend_from_slice(b",\"sender\":");
+            write_json(&mut json, &sender);
         }
         self.write_kept_names(&mut json);
         // The path and query are part of the event's content and are never truncated. The limit applies only to the

@@ -30,7 +30,7 @@ use tokio::time::timeout;
 use uuid::Uuid;
 
 use super::objects::ObjectServer;
-use super::{MemoryAccount, RequestHandler, closing};
+use super::{ConnectionInfo, RequestHandler, closing};
 use crate::backend::Backend;
 use crate::pipeline::Gateway;
 use crate::queue::Browse;
@@ -251,7 +251,7 @@ impl<B: Backend> RequestHandler for AdminHandler<B> {
     async fn handle(
         self: &Arc<Self>,
         request: Request<Incoming>,
-        _: &Arc<MemoryAccount>,
+        _: &ConnectionInfo,
     ) -> Response<Self::Body> {
         let (head, body) = request.into_parts();
         if is_below(&head, &WORKER_PATHS) {

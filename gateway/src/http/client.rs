@@ -16,9 +16,11 @@ use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use rustls::ClientConfig;
 use rustls::pki_types::{CertificateDer, ServerName};
-use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
+
+use crate::sender::proxy_protocol::LOCAL_HEADER;
 
 /// Identifies one of a gateway's listeners in error messages and hints.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -135,6 +137,8 @@ pub struct Endpoint {
     pub authority: http::uri::Authority,
     /// The TLS configuration, or `None` for plain HTTP.
     pub tls: Option<Arc<ClientConfig>>,
+    /// Whether the listener expects a PROXY header from this machine.
+    pub proxy_protocol: bool,
 }
 
 impl From<SocketAddr> for Endpoint {
@@ -145,6 +149,7 @@ impl From<SocketAddr> for Endpoint {
             addresses: vec![address],
             authority: authority.unwrap_or_else(|_| http::uri::Authority::from_static("localhost")),
             tls: None,
+            proxy_protocol: false,
         }
     }
 }
@@ -194,6 +199,7 @@ impl Endpoint {
                 addresses,
                 authority,
                 tls,
+                proxy_protocol: false,
             },
             target,
         ))
@@ -256,7 +262,13 @@ pub async fn send_to(
     body: Bytes,
 ) -> Result<BufferedResponse, ClientError> {
     let address = to.addresses[0];
-    let stream = connect(listener, &to.addresses).await?;
+    let mut stream = connect(listener, &to.addresses).await?;
+    if to.proxy_protocol {
+        stream
+            .write_all(LOCAL_HEADER)
+            .await
+            .map_err(|error| answer_error(listener, address, &error))?;
+    }
     let reply = match &to.tls {
         None => send(stream, request, body).await,
         Some(tls) => send_by_tls(stream, tls, to, request, body).await,

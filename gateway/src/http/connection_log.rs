@@ -7,6 +7,7 @@ use std::error::Error;
 use std::net::SocketAddr;
 
 use super::ConnectionLimits;
+use crate::sender::proxy_protocol::ProxyHeaderError;
 use crate::telemetry::Telemetry;
 
 /// The log target of this module.
@@ -61,6 +62,11 @@ pub(super) fn tell(
             %from, %error, left_out,
             "malformed HTTP, or TLS to a listener without it: refused with 400"
         ),
+        CloseCause::ProxyHeader => tracing::warn!(
+            target: HTTP,
+            %from, %error, left_out,
+            "no valid PROXY header from a trusted proxy: connection closed (`server.proxy_protocol`)"
+        ),
         CloseCause::Tls => tracing::info!(
             target: HTTP,
             %from, %error, left_out,
@@ -76,6 +82,7 @@ enum CloseCause {
     LargeHead,
     SlowHead,
     NotHttp,
+    ProxyHeader,
     Tls,
 }
 
@@ -92,6 +99,9 @@ impl CloseCause {
         if let Some(error) = error.downcast_ref::<std::io::Error>() {
             return error.get_ref()?.is::<rustls::Error>().then_some(Self::Tls);
         }
+        if let Some(error) = error.downcast_ref::<ProxyHeaderError>() {
+            return (!matches!(error, ProxyHeaderError::Io(_))).then_some(Self::ProxyHeader);
+        }
         error.is::<HeaderTimeout>().then_some(Self::SlowHead)
     }
 
@@ -100,6 +110,7 @@ impl CloseCause {
             Self::LargeHead => "head-too-large",
             Self::SlowHead => "head-too-slow",
             Self::NotHttp => "not-http",
+            Self::ProxyHeader => "proxy-header",
             Self::Tls => "tls",
         }
     }

@@ -3,25 +3,28 @@
 
 mod body;
 mod early_reject;
+mod senders;
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use hookgate_control::Follower;
 use hookgate_process::log::LogContext;
+use hookgate_trace::{Span, Trace};
 use http::request::Parts;
 use http::{Method, Request, Response};
 use hyper::body::{Body, Incoming};
 use tokio::time::Instant;
 
-use super::budget::{BudgetShare, MemoryAccount, MemoryBudget};
+use super::budget::{BudgetShare, MemoryBudget};
 use super::response_body::{ResponseBody, response};
-use super::{ConnectionLimits, RequestHandler, closing};
+use super::{ConnectionInfo, ConnectionLimits, RequestHandler, closing};
 use crate::backend::Backend;
 use crate::delivery::{Delivery, Name};
 use crate::failpoint;
 use crate::outcome::{HttpResponse, Outcome};
 use crate::pipeline::Gateway;
+use crate::sender::{Sender, TrustedProxies};
 use crate::telemetry::Step;
 use crate::tenants::Source;
 use body::ReadPacer;
@@ -33,6 +36,7 @@ pub struct Ingress<B> {
     limits: ConnectionLimits,
     budget: Arc<MemoryBudget>,
     pacer: ReadPacer,
+    proxies: TrustedProxies,
     /// Set if the management API defines tenants.
     follower: Option<Follower>,
 }
@@ -83,6 +87,7 @@ impl<B: Backend> Ingress<B> {
             limits,
             budget,
             pacer: ReadPacer::default(),
+            proxies: TrustedProxies::default(),
             follower: None,
         }
     }
@@ -91,6 +96,12 @@ impl<B: Backend> Ingress<B> {
     #[must_use]
     pub fn with_follower(self, follower: Option<Follower>) -> Self {
         Self { follower, ..self }
+    }
+
+    /// Sets the proxies that may name the sender.
+    #[must_use]
+    pub fn behind(self, proxies: TrustedProxies) -> Self {
+        Self { proxies, ..self }
     }
 
     /// Finds a source that another gateway may just have created. Providers give up after a 404, so that is the outcome only
@@ -132,13 +143,19 @@ impl<B: Backend> Ingress<B> {
         request: Request<Incoming>,
         rest: String,
         (id, begun): (uuid::Uuid, Instant),
-        connection: &Arc<MemoryAccount>,
+        (connection, sender): (&ConnectionInfo, Sender),
     ) -> (HttpResponse, bool) {
         let (arrived, received_at) = (Instant::now(), self.gateway.clock.wall_ms());
         let (head, body) = request.into_parts();
+        let span = root_span(id, source, &head, sender);
         let announced = body.size_hint().exact();
         let received = self
-            .receive((&head, body), (source, &rest), arrived, connection)
+            .receive(
+                (&head, body),
+                (source, &rest),
+                arrived,
+                (connection, sender),
+            )
             .await;
         let is_unread = received.is_err();
         let outcome = match received {
@@ -170,6 +187,13 @@ impl<B: Backend> Ingress<B> {
                 .asking_for(&ready.setup.options),
             Err(_) => outcome.answer(None),
         };
+        if let Some(mut span) = span {
+            span.set("hookgate.outcome", label.name());
+            span.set("http.response.status_code", i64::from(answer.status));
+            if answer.status >= 500 {
+                span.fail(label.name());
+            }
+        }
         tracing::debug!(status = answer.status, ?took, "{}", label.name());
         (answer, is_unread)
     }
@@ -180,8 +204,9 @@ impl<B: Backend> Ingress<B> {
         (head, body): (&Parts, Incoming),
         (source, rest): (&Source, &str),
         arrived: Instant,
-        connection: &Arc<MemoryAccount>,
+        (connection, sender): (&ConnectionInfo, Sender),
     ) -> Result<(Bytes, BudgetShare), EarlyReject> {
+        self.check_sender(source, connection, sender)?;
         if !METHODS.contains(&head.method) {
             return Err(EarlyReject::method(&head.method));
         }
@@ -200,7 +225,7 @@ impl<B: Backend> Ingress<B> {
         }
         let share = self
             .budget
-            .share(source_of(head.uri.path(), rest), connection);
+            .share(source_of(head.uri.path(), rest), &connection.memory);
         let mut share = share.ok_or(EarlyReject::TooMany)?;
         if !share.grow_to(size(head)) {
             return Err(EarlyReject::NoRoom { read: 0 });
@@ -208,6 +233,20 @@ impl<B: Backend> Ingress<B> {
         let body = self.read(body, max_body, arrived, &mut share).await?;
         Ok((body, share))
     }
+}
+
+/// Starts the span of a delivery, if it is sampled. The sender's own trace is only linked, because anyone can send one.
+fn root_span(delivery: uuid::Uuid, source: &Source, head: &Parts, sender: Sender) -> Option<Span> {
+    let mut span = Trace::of(delivery)?.root("delivery")?;
+    span.link(
+        head.headers
+            .get("traceparent")
+            .and_then(|value| value.to_str().ok()),
+    );
+    span.set("hookgate.tenant", source.tenant.to_string());
+    span.set("hookgate.source", source.name.to_string());
+    span.set("client.address", sender.address().to_string());
+    Some(span)
 }
 
 /// Returns the `tenant/source` part of a delivery's path. `rest` is the part of the path after the source.
@@ -230,6 +269,14 @@ fn size(head: &Parts) -> usize {
 impl<B: Backend> RequestHandler for Ingress<B> {
     type Body = ResponseBody;
 
+    fn proxies(&self) -> TrustedProxies {
+        self.proxies.clone()
+    }
+
+    fn needs_client_certificates(&self) -> bool {
+        self.gateway.tenants.load().need_client_certificates()
+    }
+
     fn max_waiting_streams(&self) -> u32 {
         if self.gateway.payloads.is_some() {
             64
@@ -241,10 +288,14 @@ impl<B: Backend> RequestHandler for Ingress<B> {
     async fn handle(
         self: &Arc<Self>,
         request: Request<Incoming>,
-        connection: &Arc<MemoryAccount>,
+        connection: &ConnectionInfo,
     ) -> Response<ResponseBody> {
         let (id, begun) = (uuid::Uuid::now_v7(), Instant::now());
         let (version, has_body) = (request.version(), !request.body().is_end_stream());
+        let sender = match connection.is_trusted {
+            true => self.proxies.sender(connection.peer, request.headers()),
+            false => Sender::Known(connection.peer),
+        };
         let found = match self.find(request.uri().path()) {
             Some(found) => Ok(found),
             None => Box::pin(self.find_new(request.uri().path())).await,
@@ -252,7 +303,7 @@ impl<B: Backend> RequestHandler for Ingress<B> {
         let (source, rest) = match found {
             Ok(found) => found,
             Err(outcome) => {
-                self.refuse_unroutable(request, id, &outcome);
+                self.refuse_unroutable(request, id, sender.address(), &outcome);
                 return closing(response(outcome.answer(None), id), version, has_body);
             }
         };
@@ -260,8 +311,9 @@ impl<B: Backend> RequestHandler for Ingress<B> {
             tenant: source.tenant.clone(),
             source: source.name.clone(),
             delivery: id,
+            sender: Some(sender.address()),
         };
-        let answered = self.answer(&source, request, rest, (id, begun), connection);
+        let answered = self.answer(&source, request, rest, (id, begun), (connection, sender));
         let (answer, is_unread) = about.during(answered).await;
         closing(response(answer, id), version, is_unread && has_body)
     }

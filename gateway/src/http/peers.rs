@@ -15,6 +15,7 @@ pub(super) struct PeerConnections {
 }
 
 /// A guard that counts one connection towards its address's limit until it is dropped.
+#[derive(Default)]
 pub(super) struct PeerSlot(Option<(Arc<PeerConnections>, IpAddr)>);
 
 impl PeerConnections {

@@ -18,7 +18,7 @@ use tokio::time::timeout;
 
 use super::client::{self, BufferedResponse, ClientError, Endpoint};
 use super::response_body::{ResponseBody, response};
-use super::{ConnectionLimits, MemoryAccount, RequestHandler, closing};
+use super::{ConnectionInfo, ConnectionLimits, RequestHandler, closing};
 use crate::outcome::Outcome;
 
 /// The maximum number of requests held in memory. Further requests wait.
@@ -144,7 +144,7 @@ impl RequestHandler for Recorder {
     async fn handle(
         self: &Arc<Self>,
         request: Request<Incoming>,
-        _: &Arc<MemoryAccount>,
+        _: &ConnectionInfo,
     ) -> Response<ResponseBody> {
         let own = |outcome: Outcome| response(outcome.answer(None), uuid::Uuid::nil());
         let place = Arc::clone(&self.places).acquire_owned().await.ok();

@@ -30,7 +30,7 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use super::objects::{ObjectServer, s3_error};
-use super::{MemoryAccount, RequestHandler, closing};
+use super::{ConnectionInfo, RequestHandler, closing};
 use crate::queue::consume::Consume;
 use crate::telemetry::SharedTelemetry;
 use error::SqsError;
@@ -187,7 +187,7 @@ impl<C: Consume> RequestHandler for SqsHandler<C> {
     async fn handle(
         self: &Arc<Self>,
         request: Request<Incoming>,
-        _: &Arc<MemoryAccount>,
+        _: &ConnectionInfo,
     ) -> Response<Full<Bytes>> {
         let (head, body) = request.into_parts();
         if signature::is_for_s3(&head) {

@@ -5,7 +5,7 @@ mod disconnects;
 mod rejected;
 mod starvation;
 
-use hookgate_net::tls::server as tls;
+use hookgate_config::secret::{ProcessEnvironment, SecretRef};
 use hookgate_process::clock::{SharedClock, SystemClock};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::oneshot;
@@ -44,7 +44,7 @@ async fn rig(limits: ConnectionLimits) -> TestServer {
     rig_with(limits, None).await
 }
 
-async fn rig_with(limits: ConnectionLimits, tls: Option<TlsAcceptor>) -> TestServer {
+async fn rig_with(limits: ConnectionLimits, tls: Option<ListenerTls>) -> TestServer {
     rig_on(limits, tls, |clock| {
         MemoryPair::new(clock, Duration::from_secs(300))
     })
@@ -53,7 +53,7 @@ async fn rig_with(limits: ConnectionLimits, tls: Option<TlsAcceptor>) -> TestSer
 
 async fn rig_on<B: Backend>(
     limits: ConnectionLimits,
-    tls: Option<TlsAcceptor>,
+    tls: Option<ListenerTls>,
     backend: impl FnOnce(&SharedClock) -> B,
 ) -> TestServer<B> {
     let clock: SharedClock = Arc::new(SystemClock);
@@ -385,11 +385,36 @@ async fn an_http2_preface_that_comes_in_pieces_is_recognized_and_one_that_stalls
     );
 }
 
+struct PemFiles {
+    certificate: std::path::PathBuf,
+    key: std::path::PathBuf,
+}
+
+impl PemFiles {
+    fn load(self) -> Result<ListenerTls, crate::tls::CertificateError> {
+        let (files, tls) = (
+            crate::tls::CertificateFiles {
+                certificate: reference(self.certificate),
+                key: reference(self.key),
+            },
+            ListenerTls::default(),
+        );
+        tls.set_certificates(vec![files.load(&ProcessEnvironment)?]);
+        Ok(tls)
+    }
+}
+
+fn reference(path: std::path::PathBuf) -> SecretRef {
+    path.to_str()
+        .and_then(SecretRef::parse)
+        .unwrap_or(SecretRef::File(path))
+}
+
 /// Writes a certificate and key for `localhost`. Returns their paths and a client configuration that trusts the
 /// certificate.
-fn certificate(directory: &std::path::Path) -> (tls::TlsFiles, rustls::ClientConfig) {
+fn certificate(directory: &std::path::Path) -> (PemFiles, rustls::ClientConfig) {
     let made = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
-    let files = tls::TlsFiles {
+    let files = PemFiles {
         certificate: directory.join("certificate.pem"),
         key: directory.join("key.pem"),
     };
@@ -410,7 +435,7 @@ fn certificate(directory: &std::path::Path) -> (tls::TlsFiles, rustls::ClientCon
 async fn tls_serves_http2_or_http1_as_the_client_asks() {
     let directory = tempfile::tempdir().unwrap();
     let (files, mut client) = certificate(directory.path());
-    let rig = rig_with(limits(), Some(tls::load(&files).unwrap())).await;
+    let rig = rig_with(limits(), Some(files.load().unwrap())).await;
     for (asks, gets) in [
         (vec!["h2", "http/1.1"], "h2"),
         (vec!["http/1.1"], "http/1.1"),
@@ -440,7 +465,7 @@ async fn tls_serves_http2_or_http1_as_the_client_asks() {
 async fn a_client_that_never_finishes_its_handshake_is_closed() {
     let directory = tempfile::tempdir().unwrap();
     let (files, _) = certificate(directory.path());
-    let rig = rig_with(limits(), Some(tls::load(&files).unwrap())).await;
+    let rig = rig_with(limits(), Some(files.load().unwrap())).await;
     assert_eq!(
         read_all(&mut TcpStream::connect(rig.address).await.unwrap()).await,
         ""
@@ -464,11 +489,11 @@ fn certificates_and_keys_that_are_of_no_use_are_told_apart() {
         certificate(&elsewhere)
     };
     let refused = |certificate: &std::path::Path, key: &std::path::Path| {
-        let files = tls::TlsFiles {
+        let files = PemFiles {
             certificate: certificate.to_owned(),
             key: key.to_owned(),
         };
-        let error = tls::load(&files).err().unwrap().to_string();
+        let error = files.load().err().unwrap().to_string();
         error.replace(&*directory.path().to_string_lossy(), "DIR")
     };
     let missing = directory.path().join("missing.pem");

@@ -80,6 +80,7 @@ mod tests {
     #[tokio::test]
     async fn what_goes_on_alone_is_about_the_same_delivery() {
         let about = LogContext {
+            sender: None,
             tenant: Name::new("acme").unwrap(),
             source: Name::new("gh").unwrap(),
             delivery: uuid::Uuid::nil(),

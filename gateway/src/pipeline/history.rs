@@ -2,6 +2,7 @@
 
 use hookgate_history::{DeliveryRecord, EventRecord};
 use hookgate_plugin_host::json::{self, JsonValue};
+use hookgate_process::log::LogContext;
 use uuid::Uuid;
 
 use super::{Gateway, PendingEvent};
@@ -56,9 +57,18 @@ impl<B: Backend> Gateway<B> {
                 delivery,
                 source,
                 id: id.to_owned(),
+                rejection: serde_json::json!({ "sender": LogContext::current_sender() })
+                    .to_string()
+                    .into(),
                 ..DeliveryRecord::default()
             });
         }
+    }
+
+    /// Returns the sender's address if the history will read it from the message.
+    pub(super) fn recorded_sender(&self, source: &Source) -> Option<std::net::IpAddr> {
+        (self.history.is_enabled() && !source.policy.history.is_metadata_only)
+            .then(LogContext::current_sender)?
     }
 
     /// Returns an event's `ce-id` if the history will need it after the event has been moved or dropped.

@@ -112,6 +112,7 @@ impl<B: Backend> Gateway<B> {
             delivery,
             event,
             key,
+            sender: self.recorded_sender(source),
             prepared: None,
             _hold: hold,
         };

@@ -291,6 +291,7 @@ mod tests {
     async fn what_a_plugin_logs_elsewhere_names_the_delivery_too() {
         let (offload, (ready, plugin, _end)) = (OffloadPool::default(), ready(LONG));
         let about = LogContext {
+            sender: None,
             tenant: Name::new("t").unwrap(),
             source: Name::new("s").unwrap(),
             delivery: uuid::Uuid::nil(),

@@ -140,6 +140,9 @@ pub fn check_role(file: &Path, reach: CheckScope, role: Role) -> Problems {
     problems.extend(loaded.located(rules(loaded, &parts.tenants)));
     let mut found = problems.none();
     found.add_all(loaded.settings.ignored_proxies());
+    found.add_all(Vec::from_iter(
+        hookgate_trace::problem().map(|what| Problem::warning(KeyPath::new(&[]), what)),
+    ));
     found.add_all(payloads::unprotected_sources(
         &loaded.settings,
         &parts.tenants,

@@ -12,7 +12,6 @@ use hookgate_process::clock::SharedClock;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
-use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 
 use crate::config::aws_environment::AwsEnvironment;
@@ -21,20 +20,20 @@ use crate::embedded::Embedded;
 use crate::http::sqs::{AccessKeys, SqsHandler};
 use crate::http::{self, ConnectionLimits, ListenError};
 use crate::telemetry::SharedTelemetry;
+use crate::tls::ListenerTls;
 
-/// The address, access keys and certificate of the consumers' listener, before it is opened.
+/// The address and access keys of the consumers' listener, before it is opened.
 #[derive(Default)]
 pub(super) struct ConsumerListenerConfig {
     address: Option<SocketAddr>,
     pub(super) keys: Arc<ArcSwap<AccessKeys>>,
-    tls: Option<TlsAcceptor>,
 }
 
 /// The consumers' listener after it has been bound, but before it accepts connections.
 pub(super) struct BoundListener {
     listener: TcpListener,
     handler: Arc<SqsHandler<Embedded>>,
-    tls: Option<TlsAcceptor>,
+    tls: Option<ListenerTls>,
 }
 
 /// A handle for stopping the consumers' listener.
@@ -45,13 +44,13 @@ pub(super) struct RunningListener {
 }
 
 impl ConsumerListenerConfig {
-    /// Reads the listener's access keys and TLS certificate.
+    /// Reads the listener's access keys.
     pub(super) fn read(loaded: &LoadedConfig, fetched: &AwsEnvironment) -> (Self, Problems) {
-        let (keys, tls, problems) = loaded.consumers(fetched);
+        let (keys, problems) = loaded.consumers(fetched);
         let address = loaded.settings.consumers.as_ref();
         let address = address.map(|settings| settings.listen);
         let keys = Arc::new(ArcSwap::from_pointee(keys));
-        (Self { address, keys, tls }, problems)
+        (Self { address, keys }, problems)
     }
 
     /// Replaces the access keys of the running listener. If `[queue.listen]` was removed from the configuration, the
@@ -65,6 +64,7 @@ impl ConsumerListenerConfig {
     /// Binds the listener. Returns `None` if no listener is configured or the queue is not embedded.
     pub(super) async fn open(
         self,
+        tls: Option<ListenerTls>,
         queues: Option<Arc<Embedded>>,
         payloads: Option<Arc<PayloadStore>>,
         clock: &SharedClock,
@@ -75,18 +75,11 @@ impl ConsumerListenerConfig {
         };
         let listener = http::listen(address, "queue.listen.address").await?;
         let (clock, telemetry) = (Arc::clone(clock), Arc::clone(telemetry));
-        let handler = SqsHandler::new(
-            queues,
-            payloads,
-            self.keys,
-            clock,
-            telemetry,
-            self.tls.is_some(),
-        );
+        let handler = SqsHandler::new(queues, payloads, self.keys, clock, telemetry, tls.is_some());
         Ok(Some(BoundListener {
             listener,
             handler: Arc::new(handler),
-            tls: self.tls,
+            tls,
         }))
     }
 }

@@ -21,6 +21,7 @@ use tokio::time::Instant;
 
 use super::api::ApiService;
 use super::backends::Backends;
+use super::certificates::Certificates;
 use super::change::{self, ReloadPolicy};
 use super::compilers::compile;
 use super::start::{self, StartInputs};
@@ -42,6 +43,9 @@ const STARTING: Duration = Duration::from_secs(2);
 /// The interval between attempts to write the last good copy of the configuration after a failure.
 const SAVING: Duration = Duration::from_secs(2);
 
+/// The maximum interval between checks of the certificates.
+const CERTIFICATE_CHECK: Duration = Duration::from_hours(1);
+
 /// Watches for changes and replaces the configuration of a running gateway.
 pub(super) struct Reloader {
     file: PathBuf,
@@ -51,6 +55,7 @@ pub(super) struct Reloader {
     readiness: Arc<Readiness>,
     access_keys: Arc<ArcSwap<AccessKeys>>,
     worker: Arc<WorkerHost>,
+    certificates: Arc<Certificates>,
     api: Option<Arc<ApiService>>,
     tried: Mutex<LastAttempt>,
 }
@@ -87,7 +92,7 @@ impl Reloader {
             Option<Arc<ApiService>>,
         ),
         readiness: Arc<Readiness>,
-        access_keys: Arc<ArcSwap<AccessKeys>>,
+        (access_keys, certificates): (Arc<ArcSwap<AccessKeys>>, Arc<Certificates>),
     ) -> Arc<Self> {
         let mut tried = LastAttempt {
             files: WatchedFiles::default(),
@@ -109,6 +114,7 @@ impl Reloader {
             readiness,
             access_keys,
             worker,
+            certificates,
             api,
             tried: Mutex::new(tried),
         };
@@ -122,7 +128,12 @@ impl Reloader {
         let (mut looked, mut refreshed) = (Instant::now(), Instant::now());
         loop {
             let (watch, refresh) = self.pauses(changed.is_some());
-            let save = self.tried().remote.is_unsaved().then_some(SAVING);
+            let save = self
+                .tried()
+                .remote
+                .is_unsaved()
+                .then_some(SAVING)
+                .or(Some(CERTIFICATE_CHECK));
             tokio::select! {
                 _ = hangup.recv() => {
                     tracing::info!(
@@ -147,7 +158,7 @@ impl Reloader {
                     let _ = self.blocking(Self::refresh).await;
                     refreshed = Instant::now();
                 }
-                // Every step retries the write. This empty one covers a gateway that polls rarely or never.
+                // Every step retries the write and checks the certificates. This empty one covers a gateway that rarely polls.
                 () = after(save, Instant::now()) => {
                     let _ = self.blocking(|_, _| ()).await;
                 }
@@ -174,7 +185,8 @@ impl Reloader {
         self.tried.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Runs a step that may block on the disk or on AWS in the blocking thread pool, and then reports any AWS problems.
+    /// Runs a step that may block on the disk or on AWS in the blocking thread pool, then refreshes the certificates and reports any
+    /// AWS problems.
     async fn blocking<T: Send + 'static>(
         self: &Arc<Self>,
         step: fn(&Self, &mut LastAttempt) -> T,
@@ -183,6 +195,10 @@ impl Reloader {
         let work = move || {
             let mut tried = this.tried();
             let result = step(&this, &mut tried);
+            this.certificates.refresh(
+                &this.live.load_full().loaded.settings,
+                &tried.remote.fetched,
+            );
             tried.remote.save_again(&this.file);
             tried.remote.tell(&this);
             result

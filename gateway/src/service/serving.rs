@@ -14,10 +14,12 @@ use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
+use tokio_util::task::AbortOnDropHandle;
 
 use super::consumers::{self, ConsumerListenerConfig};
 use super::monitor::Monitor;
 use super::{Addresses, Service, ServiceError, backlog_limit, payloads, process_limits};
+use crate::config::tls::TlsListener;
 use crate::config::{Role, Settings};
 use crate::http::admin::AdminHandler;
 use crate::http::admin::backup::BackupEndpoint;
@@ -54,7 +56,13 @@ impl Service {
         let (clock, telemetry) = (&self.gateway.clock, &self.gateway.telemetry);
         let consumed = self.gateway.backend.consumed();
         let consumers = consumers
-            .open(consumed, self.gateway.payloads.clone(), clock, telemetry)
+            .open(
+                self.certificates.of(TlsListener::Queue),
+                consumed,
+                self.gateway.payloads.clone(),
+                clock,
+                telemetry,
+            )
             .await;
         let consumers = consumers.map_err(|error| ServiceError::because(&error))?;
         let api = self.listen_for_api(&settings, ingress.as_ref()).await?;
@@ -68,12 +76,18 @@ impl Service {
                 .local_addr()
                 .map_err(|error| ServiceError::because(&error))?,
         );
+        let _renewal = self
+            .certificates
+            .renewer(&settings)
+            .map(|renewer| AbortOnDropHandle::new(tokio::spawn(renewer.start())));
         tell(&Addresses {
             ingress: ingress.as_ref().map(at).unwrap_or_default(),
             admin: at(&admin),
-            is_tls: self.tls.is_some(),
+            is_tls: ingress.is_some() && settings.is_tls,
             queue: consumers.as_ref().map(consumers::BoundListener::url),
-            api: api.as_ref().map(|api| url(api, self.api_tls.is_some())),
+            api: api
+                .as_ref()
+                .map(|api| url(api, self.certificates.of(TlsListener::Api).is_some())),
         });
         let reload = tokio::spawn(Arc::clone(&self.reload).watch(hangup));
         let mut limits = settings.http.clone();
@@ -103,10 +117,7 @@ impl Service {
         };
         let listener = http::listen(of_api.listen, "api.listen").await;
         let listener = listener.map_err(|error| ServiceError::because(&error))?;
-        api.listens_at(
-            url(ingress, self.tls.is_some()),
-            url(&listener, of_api.tls.is_some()),
-        );
+        api.listens_at(url(ingress, settings.is_tls), url(&listener, of_api.is_tls));
         Ok(Some(listener))
     }
 
@@ -125,7 +136,7 @@ impl Service {
         let telemetry = Arc::clone(&self.gateway.telemetry);
         Some(tokio::spawn(http::serve(
             listener,
-            self.api_tls.clone(),
+            self.certificates.of(TlsListener::Api),
             handler,
             limits,
             telemetry,
@@ -173,12 +184,12 @@ impl Service {
         let api = self.serve_api(api, &limits, ingress_stopped.clone());
         let follower = self.api.as_ref().map(|api| api.follower.clone());
         let deliveries = ingress.map(|ingress| {
+            let handler = Ingress::new(Arc::clone(&self.gateway), limits.clone())
+                .behind(settings.proxies.clone());
             tokio::spawn(http::serve(
                 ingress,
-                self.tls.clone(),
-                Arc::new(
-                    Ingress::new(Arc::clone(&self.gateway), limits.clone()).with_follower(follower),
-                ),
+                self.certificates.of(TlsListener::Ingress),
+                Arc::new(handler.with_follower(follower)),
                 limits.clone(),
                 telemetry(),
                 closed(ingress_stopped),

@@ -14,7 +14,6 @@ use hookgate_plugin_host::keys::KeyCache;
 use hookgate_plugin_host::{Sandbox, SandboxError};
 use hookgate_process::admin::AdminToken;
 use hookgate_process::clock::SharedClock;
-use tokio_rustls::TlsAcceptor;
 
 use super::ActiveConfig;
 use super::consumers::ConsumerListenerConfig;
@@ -23,19 +22,20 @@ use crate::config::{self, LoadedConfig, Problems, Role, WorkerParts};
 use crate::providers::registry::Registry;
 use crate::telemetry::SharedTelemetry;
 use crate::tenants::Tenants;
+use crate::tls::ServerCertificate;
 
 /// A startup stage.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum StartStage {
     /// Parses and validates the configuration file.
     Configuration,
-    /// Loads the TLS certificate and its key.
+    /// Loads the listeners' certificates.
     Tls,
     /// Reads the admin listener's token.
     AdminToken,
-    /// Reads the access keys and the certificate of the consumers' listener.
+    /// Reads the access keys of the consumers' listener.
     Consumers,
-    /// Reads the keys, the token and the certificate of the management API.
+    /// Reads the keys and the token of the management API.
     Api,
     /// Loads the plugin files.
     Plugins,
@@ -102,16 +102,14 @@ pub(super) struct StartInputs<'a> {
 pub(super) struct GatewayParts {
     /// The parsed configuration.
     pub loaded: LoadedConfig,
-    /// The TLS acceptor of the listener for providers.
-    pub tls: Option<TlsAcceptor>,
+    /// The listeners' certificates, by name.
+    pub certificates: Vec<(String, ServerCertificate)>,
     /// The token that the admin listener requires, if any.
     pub admin_token: Option<AdminToken>,
     /// The settings of the consumers' listener, which is not open yet.
     pub consumers: ConsumerListenerConfig,
     /// The settings of the control store, if the management API is on.
     pub control: Option<ControlSettings>,
-    /// The TLS acceptor of the management API's listener.
-    pub api_tls: Option<TlsAcceptor>,
     /// The sandbox that compiles and runs plugins.
     pub sandbox: Arc<Sandbox>,
     /// The loaded plugins.
@@ -140,15 +138,12 @@ pub(super) fn assemble<P: ProblemPolicy>(
     // values in another region.
     let in_force = given.running.map_or(&loaded, |(_, live)| &live.loaded);
     fetched.fetch_secrets(&in_force.settings, loaded.settings.secrets());
-    // Validate the file's TLS settings even on a reload, although changes to them take effect only after a restart.
-    let (tls, found) = loaded.tls();
+    let (certificates, found) = loaded.certificates(fetched, given.clock.wall_ms() / 1000);
     policy.judge(StartStage::Tls, found)?;
     let (admin_token, found) = loaded.admin_token(fetched);
     policy.judge(StartStage::AdminToken, found)?;
     let (consumers, found) = ConsumerListenerConfig::read(&loaded, fetched);
     policy.judge(StartStage::Consumers, found)?;
-    let (api_tls, found) = loaded.api_tls();
-    policy.judge(StartStage::Api, found)?;
     let (sandbox, fixed) = if let Some((sandbox, live)) = given.running {
         let fixed = loaded.settings.keep_fixed(&live.loaded.settings);
         (Arc::clone(sandbox), fixed)
@@ -187,11 +182,10 @@ pub(super) fn assemble<P: ProblemPolicy>(
     }
     Ok(GatewayParts {
         loaded,
-        tls,
+        certificates,
         admin_token,
         consumers,
         control,
-        api_tls,
         sandbox,
         registry,
         keys,

@@ -69,6 +69,7 @@ impl Default for Telemetry {
             consumers: consumers::ConsumerMetrics::default(),
             history: RecorderMetrics::default(),
             control: ControlMetrics::default(),
+            certificates: super::certificates::CertificateMetrics::default(),
             payloads: super::payloads::PayloadMetrics::default(),
             unroutable_lines: LogLimiter::of(&lines),
             connection_lines: RejectionLimiters::of(&lines),
@@ -90,6 +91,8 @@ impl Default for Telemetry {
         all.consumers.clone().register(&mut all.registry);
         all.history.clone().register(&mut all.registry);
         all.control.clone().register(&mut all.registry);
+        all.certificates.clone().register(&mut all.registry);
+        hookgate_trace::register_metrics(&mut all.registry);
         all.payloads.clone().register(&mut all.registry);
         all
     }

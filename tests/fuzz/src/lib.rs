@@ -91,6 +91,7 @@ pub fn gateway(plugin: Arc<dyn Plugin>, policy: SourcePolicy) -> Arc<Gateway<Mem
         tenant,
         name,
         state: Ok(ReadySource {
+            senders: hookgate::tenants::SenderRules::default(),
             plugin,
             setup: Arc::default(),
             signature_headers: "x-signature".parse().into_iter().collect(),

@@ -28,6 +28,7 @@ pub(super) async fn timeline(visit: &Visit, delivery: &str) -> Result<Timeline> 
 pub(super) fn outcome(entry: &TimelineEntry) -> Markup {
     html! {
         @if let Some(status) = entry.status { span { "HTTP " (status) } }
+        @if let Some(sender) = &entry.sender { span.muted { "from " (sender) } }
         @if let Some(latency) = entry.latency_ms { span.muted { (format!("{latency:.0} ms")) } }
         @if let Some(detail) = &entry.detail { samp { (detail) } }
     }

@@ -30,6 +30,12 @@ fn advice(rejection: &Rejection) -> &'static str {
         ("stale", _) => {
             "Check the clocks, or raise the source's max_age if the provider retries with an old signature."
         }
+        ("address", _) => {
+            "If this is one of the provider's addresses, add it to the source's allowed addresses."
+        }
+        ("client-certificate", _) => {
+            "Check that mutual TLS is turned on at the provider, and which certificate it presents."
+        }
         (_, 401) => {
             "Check that the source has the secret that the provider shows for this endpoint."
         }
@@ -54,6 +60,7 @@ fn row(visit: &Visit, rejection: &Rejection) -> Markup {
                     Some(hint) => bdi { (sentence(&format!("the signature would match {hint}"))) },
                     None => (advice(rejection)),
                 } }
+                @if let Some(sender) = &rejection.sender { p.muted { "Sender: " (sender) } }
                 @for (name, label) in FINDINGS {
                     @if let Some(finding) = rejection.diagnosis.get(name) { p.muted { (label) ": " bdi { (finding) } } }
                 }

@@ -169,6 +169,17 @@ fn handling() -> Section {
     )
 }
 
+fn senders() -> Section {
+    let input = Input::new(&["allow_from"], "Allowed addresses", InputKind::List)
+        .example("192.0.2.0/24, 2001:db8::/32");
+    Section::collapsed(
+        "Senders",
+        [input.help(
+            "IP addresses or CIDR ranges, separated by commas. If there are none, all are allowed.",
+        )],
+    )
+}
+
 pub(crate) struct SourceForm;
 
 impl ObjectForm for SourceForm {
@@ -203,6 +214,7 @@ impl ObjectForm for SourceForm {
             Section::open(needed_inputs(&provider, draft.is_new())),
             Section::collapsed("More options of the provider", optional),
             handling(),
+            senders(),
         ];
         Ok(())
     }

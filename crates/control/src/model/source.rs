@@ -50,6 +50,10 @@ pub(crate) struct SourceSettings {
     pub store_bodies: Option<bool>,
     /// JSON pointers to the fields by which the history finds events.
     pub search: Option<Vec<String>>,
+    /// The IP addresses and CIDR ranges from which deliveries are accepted. By default, all are.
+    pub allow_from: Option<Vec<String>>,
+    /// Admin only. The certificate that a sender must present.
+    pub client_certificate: Option<ClientCertificate>,
     /// Admin only. How a concurrent delivery of the same event is handled: `wait` or `take_over`.
     pub in_flight: Option<String>,
     /// Admin only. How events are handled while the claim store is unreachable: `reject` or `forward`.
@@ -64,6 +68,16 @@ pub(crate) struct SourceSettings {
     pub content_ttl: Option<String>,
     /// Admin only. Whether keys shorter than 16 bytes are accepted.
     pub allow_weak_key: Option<bool>,
+}
+
+/// The certificate that a source requires of a sender.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct ClientCertificate {
+    /// The certificate authorities as PEM text, or the path of a PEM file on each gateway.
+    pub authority: String,
+    /// The certificate must have one of these names.
+    pub names: Vec<String>,
 }
 
 impl SourceSettings {
@@ -88,6 +102,7 @@ impl SourceSettings {
         "keep_signature",
         "store_bodies",
         "search",
+        "allow_from",
     ];
 
     pub fn secret_fields(&mut self) -> SecretFields<'_> {

@@ -266,6 +266,8 @@ pub(crate) struct TimelineEntry {
     kind: String,
     /// The id of the provider's delivery.
     delivery: Option<String>,
+    /// The IP address from which the delivery came.
+    sender: Option<String>,
     destination: Option<String>,
     /// The replay job that made the attempt.
     replay: Option<u64>,
@@ -288,6 +290,7 @@ impl TimelineEntry {
             at: Timestamp(entry.at),
             kind: entry.what,
             delivery: entry.delivery.map(|id| id.to_string()),
+            sender: entry.sender.map(|sender| sender.to_string()),
             destination: entry.destination,
             replay: entry.replay,
             status: entry.status,
@@ -303,6 +306,8 @@ pub(crate) struct RejectedDelivery {
     /// The id that the sender received in the `hookgate-delivery` header.
     pub delivery: String,
     received_at: Timestamp,
+    /// The IP address from which the delivery came.
+    sender: Option<String>,
     /// Empty, like `source`, if the path matched no source.
     tenant: String,
     source: String,
@@ -398,6 +403,7 @@ pub(crate) fn rejections(
             received_at: Timestamp(stored["received_at"].as_u64().unwrap_or_default()),
             source: source_name(&source),
             status,
+            sender: text("/sender"),
             kind: text("/kind").unwrap_or_default(),
             reason: text("/reason").filter(|_| status < 500 || !scope.is_restricted()),
             hint: text("/explanation/would_fit"),

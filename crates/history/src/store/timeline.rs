@@ -48,6 +48,9 @@ pub struct TimelineEntry {
     /// The id of the provider's delivery.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub delivery: Option<Uuid>,
+    /// The address from which the delivery came.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sender: Option<std::net::IpAddr>,
     /// The destination.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub destination: Option<String>,
@@ -105,6 +108,9 @@ fn stored_delivery(row: &Row) -> Result<StoredDelivery> {
         }
         .into(),
         delivery: Some(delivery),
+        sender: rejection["sender"]
+            .as_str()
+            .and_then(|text| text.parse().ok()),
         status,
         detail: cause.join(": "),
         ..TimelineEntry::default()
@@ -259,6 +265,7 @@ impl Lookup<'_> {
                 what: what.to_owned(),
                 replay: replay.parse().ok(),
                 delivery: None,
+                sender: None,
                 destination: Some(row.text(2)?.to_owned()).filter(|name| !name.is_empty()),
                 status: Some(row.unsigned(3)?).filter(|status| *status != 0),
                 latency_ms: (!latency.is_zero())
@@ -278,6 +285,9 @@ impl Lookup<'_> {
         .map(|(what, at, delivery)| TimelineEntry {
             at: at.max(message.received_at),
             what: what.into(),
+            sender: delivery
+                .and(payload.as_ref())
+                .and_then(|payload| payload.sender),
             delivery,
             ..TimelineEntry::default()
         });

@@ -4,6 +4,7 @@
 //! effect, but would cost about 5% of the total processing time of a delivery.
 
 use std::fmt;
+use std::net::IpAddr;
 
 use hookgate_message::Name;
 use uuid::Uuid;
@@ -17,6 +18,8 @@ pub struct LogContext {
     pub source: Name,
     /// The delivery's id.
     pub delivery: Uuid,
+    /// The sender's address, unless the event comes from the spill.
+    pub sender: Option<IpAddr>,
 }
 
 tokio::task_local! {
@@ -43,13 +46,25 @@ impl LogContext {
         ABOUT.try_with(Clone::clone).ok()
     }
 
+    /// Returns the id of the current task's delivery.
+    pub fn current_delivery() -> Option<Uuid> {
+        ABOUT.try_with(|about| about.delivery).ok()
+    }
+
+    /// Returns the sender of the current task's delivery.
+    pub fn current_sender() -> Option<IpAddr> {
+        ABOUT.try_with(|about| about.sender).ok()?
+    }
+
     /// Returns the context as pairs of log field name and value.
-    pub fn fields(&self) -> [(&'static str, String); 3] {
+    pub fn fields(&self) -> impl Iterator<Item = (&'static str, String)> + use<> {
         [
             ("tenant", self.tenant.to_string()),
             ("source", self.source.to_string()),
             ("delivery", self.delivery.to_string()),
         ]
+        .into_iter()
+        .chain(self.sender.map(|sender| ("sender", sender.to_string())))
     }
 }
 
@@ -59,7 +74,11 @@ impl fmt::Display for LogContext {
             tenant,
             source,
             delivery,
+            sender,
         } = self;
+        if let Some(sender) = sender {
+            write!(f, "sender={sender} ")?;
+        }
         write!(f, "tenant={tenant} source={source} delivery={delivery}")
     }
 }

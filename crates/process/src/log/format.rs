@@ -163,6 +163,7 @@ mod tests {
         let lines = CapturedLog::default();
         let _log = tracing::dispatcher::set_default(&log(lines.clone()));
         let about = LogContext {
+            sender: None,
             tenant: Name::new("acme").unwrap(),
             source: Name::new("gh").unwrap(),
             delivery: DELIVERY,

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use hookgate_message::escape;
 use hookgate_net::address::connectable;
-use hookgate_net::tls::server::own_certificate;
 use hookgate_process::admin::AdminToken;
 use http::{HeaderName, HeaderValue, Method, Request, header};
 use serde_json::{Value, json};
@@ -15,6 +14,7 @@ use tokio::runtime::Runtime;
 use crate::cli::admin_client::{AdminClientError, running_config, runtime};
 use crate::config::api::read_token;
 use crate::config::secret::{Environment, ProcessEnvironment, SecretRef};
+use crate::config::tls::TlsListener;
 use crate::http::client::{Endpoint, ListenerKind, send_to};
 
 const URL_VARIABLE: &str = "HOOKGATE_API_URL";
@@ -111,7 +111,7 @@ impl ApiOptions {
                 fetched.fetch_secrets(&loaded.settings, [reference]);
                 found = Some(token(reference, &fetched)?);
             }
-            let certificate = api.tls.as_ref().map(own_certificate).transpose();
+            let certificate = loaded.settings.own_certificate(TlsListener::Api);
             let certificate =
                 certificate.map_err(|error| AdminClientError::Absent(error.to_string()))?;
             let scheme = if certificate.is_some() {

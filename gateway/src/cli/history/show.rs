@@ -32,6 +32,7 @@ pub(super) fn details(entry: &TimelineEntry) -> String {
         .map(|(end, _)| format!("{}…", &words[..end]));
     let details = [
         entry.delivery.map(|id| format!("delivery {id}")),
+        entry.sender.map(|sender| format!("from {sender}")),
         entry.replay.map(|id| format!("replay {id}")),
         entry.status.map(|status| status.to_string()),
         entry.latency_ms.map(|latency| format!("{latency:.1} ms")),

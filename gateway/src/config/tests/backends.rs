@@ -100,9 +100,9 @@ fn consumers_are_listened_for_with_keys_alone() {
         .file("worker.key", &format!("{KEY}\n"))
         .variable("SHORT", "0123456789");
     let loaded = world.load().unwrap();
-    let (keys, tls, problems) = loaded.consumers(&world);
+    let (keys, problems) = loaded.consumers(&world);
     assert_eq!(keys.keys().collect::<Vec<_>>(), ["worker"]);
-    assert!(tls.is_none());
+    assert!(loaded.settings.certificates.is_empty());
     let problems = problems.to_string();
     assert!(
         problems.contains("queue.listen.access_keys.short"),

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use super::{address, tls};
+use super::address;
 use crate::config::Config;
 use crate::config::api::ApiSettings;
 use crate::config::problem::{KeyPath, Problem, Problems};
@@ -21,12 +21,7 @@ pub(super) fn settings(
         console_url: api.console_url(problems),
         single_sign_on: api.sso.as_ref().and_then(|sso| sso.settings(problems)),
         listen: address(&api.listen, "api", problems),
-        tls: tls(
-            "api",
-            [&api.tls_certificate, &api.tls_key].map(Option::as_ref),
-            directory,
-            problems,
-        ),
+        is_tls: api.tls_certificate.is_some(),
         directory: directory.join(&api.path),
         is_shared: api.database.is_some(),
         admin_token: api.admin_token.as_ref().map(|token| token.below(directory)),
@@ -80,7 +75,7 @@ pub(super) fn relations(settings: &Settings, problems: &mut Problems) {
         let problem = Problem::error(at("listen"), "another listener has the same address");
         problems.add_new(problem.hint("give the management API a different port"));
     }
-    if api.tls.is_none() && !api.listen.ip().is_loopback() {
+    if !api.is_tls && !api.listen.ip().is_loopback() {
         let problem = Problem::warning(
             at("listen"),
             "tokens and secrets reach this listener without encryption",

@@ -7,6 +7,7 @@ use hookgate_plugin_host::keys::HostPattern;
 
 use super::{fixed, public_url};
 use crate::config::problem::{KeyPath, Problem, Problems};
+use crate::config::senders::SenderSettings;
 use crate::config::settings::{SourceSettings, TOLERANCE, source_path};
 use crate::config::units::Ttl;
 use crate::config::{Config, Redelivery, SecretRefs, Source};
@@ -45,6 +46,7 @@ pub(super) fn sources(
                     name,
                     written,
                     (default_ttl, of_tenant.limits.over(&config.limits)),
+                    SenderSettings::of(written, &path, directory, problems),
                     directory,
                 ));
             }
@@ -136,6 +138,7 @@ fn source_settings(
     name: Name,
     source: &Source,
     (default_ttl, limits): (Ttl, TenantLimits),
+    senders: SenderSettings,
     directory: &Path,
 ) -> SourceSettings {
     let below = |refs: &SecretRefs| refs.0.iter().map(|at| at.below(directory)).collect();
@@ -143,6 +146,7 @@ fn source_settings(
         tenant,
         name,
         limits,
+        senders,
         plugin: source.plugin.clone().unwrap_or_default(),
         secrets: source
             .secrets

@@ -76,6 +76,8 @@ fn envelope<'a>(delivery: &'a Delivery, event: &'a Event, key: &'a EventKey) -> 
         hidden_parameters: &[],
         tokens: &[],
         tenant_version: None,
+        sender: None,
+        trace: None,
     }
 }
 

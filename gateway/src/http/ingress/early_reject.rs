@@ -77,6 +77,9 @@ impl<B: Backend> Ingress<B> {
                 left_out,
                 "the memory budget is exhausted: refused with 503 (`server.memory_budget`)"
             ),
+            EarlyReject::Forbidden { kind, reason } => {
+                tracing::info!(target: INGRESS, kind, reason, left_out, "sender not allowed: refused with 403");
+            }
             EarlyReject::Method(method) => tracing::info!(
                 target: INGRESS,
                 %method, left_out,
@@ -91,6 +94,7 @@ impl<B: Backend> Ingress<B> {
         &self,
         request: http::Request<Incoming>,
         delivery: Uuid,
+        sender: std::net::IpAddr,
         outcome: &Outcome,
     ) {
         let (head, body) = request.into_parts();
@@ -104,7 +108,7 @@ impl<B: Backend> Ingress<B> {
         };
         if let Some(line) = self.gateway.telemetry.unroutable() {
             let (path, left_out) = (shown_path(head.uri.path()), line.left_out);
-            tracing::info!(target: INGRESS, %delivery, path, near, left_out, "{reason}: refused with {status}");
+            tracing::info!(target: INGRESS, %delivery, %sender, path, near, left_out, "{reason}: refused with {status}");
         }
         let clues = RejectHints {
             near,
@@ -113,7 +117,8 @@ impl<B: Backend> Ingress<B> {
         let cause = RejectCause::explained("unknown-source", reason, Some(clues));
         let request = RedactedRequest::unread(&head, body.size_hint().exact(), None);
         let arrival = (delivery, self.gateway.clock.wall_ms());
-        let reject = RejectedDelivery::new(arrival, None, outcome, cause, Some(request));
+        let mut reject = RejectedDelivery::new(arrival, None, outcome, cause, Some(request));
+        reject.sender = Some(sender);
         self.gateway.rejects.keep(reject);
     }
 
@@ -136,6 +141,8 @@ impl<B: Backend> Ingress<B> {
 /// The reason why a delivery was rejected before its body was fully read.
 #[derive(Debug)]
 pub(super) enum EarlyReject {
+    /// The source does not allow the sender's address or client certificate.
+    Forbidden { kind: &'static str, reason: String },
     /// Sources do not accept this HTTP method.
     Method(String),
     /// The body exceeds the size limit. It has at least `size` bytes.
@@ -155,6 +162,7 @@ impl EarlyReject {
 
     fn reason(&self, limits: &ConnectionLimits, source: &Source) -> String {
         match self {
+            Self::Forbidden { reason, .. } => reason.clone(),
             Self::Method(method) => format!("sources do not accept the method {method}"),
             Self::TooLarge { size, max_body } if Some(*max_body) == source.policy.max_body => {
                 format!(
@@ -179,6 +187,7 @@ impl EarlyReject {
 
     fn kind(&self) -> &'static str {
         match self {
+            Self::Forbidden { kind, .. } => kind,
             Self::Method(_) => "method",
             Self::TooLarge { .. } => "too-large",
             Self::TooSlow { .. } => "too-slow",
@@ -189,6 +198,7 @@ impl EarlyReject {
 
     fn outcome(&self) -> Outcome {
         match self {
+            Self::Forbidden { .. } => Outcome::Forbidden,
             Self::Method(_) => Outcome::Method,
             Self::TooLarge { .. } => Outcome::TooLarge,
             Self::TooSlow { .. } => Outcome::TooSlow,

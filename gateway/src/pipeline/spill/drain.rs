@@ -235,6 +235,7 @@ impl<B: Backend> SpillDrain<B> {
         while let Some(object) = next {
             let entry = group[drained];
             let context = LogContext {
+                sender: None,
                 tenant: names.0.clone(),
                 source: names.1.clone(),
                 delivery: entry.delivery,

@@ -237,6 +237,7 @@ impl SpillRecord {
             response: self.response,
             ttl: Duration::from_millis(self.ttl_ms),
             deadline: Instant::now() + ATTEMPT,
+            sender: None,
             prepared: None,
             _hold: Arc::new(()),
         };

@@ -82,7 +82,7 @@ impl AwsRefresher {
         let is_changed = |at: &SecretRef| at.at_aws().is_some_and(|at| changed.contains(at));
         let settings = &live.loaded.settings;
         let users = settings.sources.iter();
-        let users = users.filter(|source| source.secrets.values().flatten().any(is_changed));
+        let users = users.filter(|source| source.references().any(is_changed));
         let users = users.map(|source| (source.tenant.as_str(), source.name.as_str()));
         self.renew_sources(&users.collect(), &live, to);
         if settings.access_keys().any(is_changed) {

@@ -331,6 +331,7 @@ fn source(telemetry: &Telemetry, name: &str, in_flight: InFlightPolicy) -> Arc<S
         tenant,
         name,
         state: Ok(ReadySource {
+            senders: hookgate::tenants::SenderRules::default(),
             plugin: Arc::new(ByHeaders(manifest)),
             setup: Arc::default(),
             signature_headers: Vec::new(),

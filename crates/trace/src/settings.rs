@@ -1,0 +1,228 @@
+//! Reads the `OTEL_*` variables that the SDK leaves to the program, and validates those that it would silently ignore.
+//!
+//! An error names the variable but never quotes its value, which may contain credentials.
+
+use std::time::Duration;
+
+use hookgate_net::tls::{self, pem};
+use http::Uri;
+use rustls::ClientConfig;
+
+type Variables<'a> = &'a dyn Fn(&str) -> Option<String>;
+
+/// Returns an environment variable. An empty one counts as not set.
+pub(crate) fn variable(name: &str) -> Option<String> {
+    Some(std::env::var(name).ok()?.trim().to_owned()).filter(|value| !value.is_empty())
+}
+
+/// Returns the name and value of an option of the exporter. The variable for traces takes precedence.
+fn option(variables: Variables<'_>, option: &str) -> Option<(String, String)> {
+    ["TRACES_", ""].into_iter().find_map(|signal| {
+        let name = format!("OTEL_EXPORTER_OTLP_{signal}{option}");
+        variables(&name).map(|value| (name, value))
+    })
+}
+
+/// Parses an option of the exporter, if it is set.
+fn parsed<T>(
+    variables: Variables<'_>,
+    name: &str,
+    expected: &str,
+    parse: impl FnOnce(&str) -> Option<T>,
+) -> Result<Option<T>, String> {
+    option(variables, name)
+        .map(|(name, value)| parse(&value).ok_or_else(|| format!("{name} must be {expected}")))
+        .transpose()
+}
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) struct Sampler {
+    /// The fraction of deliveries that are traced.
+    pub ratio: f64,
+    /// Whether a worker follows the gateway's decision.
+    pub is_parent_based: bool,
+}
+
+impl Sampler {
+    fn read(variables: Variables<'_>) -> Result<Self, String> {
+        let name = variables("OTEL_TRACES_SAMPLER")
+            .unwrap_or("parentbased_always_on".into())
+            .to_ascii_lowercase();
+        let root = name.strip_prefix("parentbased_");
+        let ratio = match root.unwrap_or(&name) {
+            "always_on" => 1.0,
+            "always_off" => 0.0,
+            "traceidratio" => variables("OTEL_TRACES_SAMPLER_ARG")
+                .map_or(Some(1.0), |text| text.parse().ok())
+                .filter(|ratio| (0.0..=1.0).contains(ratio))
+                .ok_or("OTEL_TRACES_SAMPLER_ARG must be a number from 0 to 1")?,
+            _ => return Err("OTEL_TRACES_SAMPLER must be `always_on`, `always_off` or `traceidratio`, optionally after `parentbased_`".into()),
+        };
+        Ok(Self {
+            ratio,
+            is_parent_based: root.is_some(),
+        })
+    }
+}
+
+pub(crate) struct TraceSettings {
+    pub sampler: Sampler,
+    pub url: String,
+    pub timeout: Duration,
+    pub tls: ClientConfig,
+}
+
+impl TraceSettings {
+    /// Returns `None` if tracing is off.
+    pub fn read(variables: Variables<'_>) -> Result<Option<Self>, String> {
+        let lowercase = |name| variables(name).map(|value| value.to_ascii_lowercase());
+        match lowercase("OTEL_TRACES_EXPORTER").as_deref() {
+            _ if lowercase("OTEL_SDK_DISABLED").as_deref() == Some("true") => return Ok(None),
+            Some("none") => return Ok(None),
+            None if option(variables, "ENDPOINT").is_none() => return Ok(None),
+            Some(list) if !list.split(',').any(|name| name.trim() == "otlp") => {
+                return Err("OTEL_TRACES_EXPORTER must be `otlp` or `none`".into());
+            }
+            _ => {}
+        }
+        let one_of = |name, expected, values: &[&str]| {
+            parsed(variables, name, expected, |text| {
+                values.contains(&&*text.to_ascii_lowercase()).then_some(())
+            })
+        };
+        one_of(
+            "PROTOCOL",
+            "`http/protobuf`, which collectors usually serve on port 4318",
+            &["http/protobuf"],
+        )?;
+        one_of("COMPRESSION", "`gzip` or `none`", &["gzip", "none"])?;
+        parsed(
+            variables,
+            "HEADERS",
+            "a list of NAME=VALUE, separated by commas",
+            |text| {
+                text.split_terminator(',').try_for_each(|pair| {
+                    pair.split_once('=')?
+                        .0
+                        .trim()
+                        .parse::<http::HeaderName>()
+                        .ok()
+                        .map(drop)
+                })
+            },
+        )?;
+        let timeout = parsed(
+            variables,
+            "TIMEOUT",
+            "a positive number of milliseconds",
+            |text| text.parse::<u32>().ok().filter(|ms| *ms > 0),
+        )?;
+        Ok(Some(Self {
+            sampler: Sampler::read(variables)?,
+            url: url(variables)?,
+            timeout: Duration::from_millis(timeout.unwrap_or(10_000).into()),
+            tls: client_config(variables)?,
+        }))
+    }
+}
+
+fn url(variables: Variables<'_>) -> Result<String, String> {
+    let (name, url) =
+        option(variables, "ENDPOINT").unwrap_or((String::new(), "http://localhost:4318".into()));
+    let is_usable = |url: Uri| {
+        matches!(url.scheme_str(), Some("http" | "https"))
+            && url
+                .authority()
+                .is_some_and(|host| !host.as_str().contains('@'))
+    };
+    match url.parse().is_ok_and(is_usable) {
+        true if name.contains("TRACES") => Ok(url),
+        true => Ok(format!("{}/v1/traces", url.trim_end_matches('/'))),
+        false => Err(format!(
+            "{name} must be a URL that starts with http:// or https:// and has no user name"
+        )),
+    }
+}
+
+fn client_config(variables: Variables<'_>) -> Result<ClientConfig, String> {
+    let certificates = |name| {
+        parsed(
+            variables,
+            name,
+            "the path of a readable PEM file with certificates",
+            |path| pem::certificates(&std::fs::read(path).ok()?).ok(),
+        )
+    };
+    let key = parsed(
+        variables,
+        "CLIENT_KEY",
+        "the path of a readable PEM file with a private key",
+        |path| pem::private_key(&std::fs::read(path).ok()?).ok(),
+    )?;
+    let builder = tls::client_builder().with_root_certificates(
+        certificates("CERTIFICATE")?.map_or_else(tls::system_roots, tls::roots),
+    );
+    match (certificates("CLIENT_CERTIFICATE")?, key) {
+        (None, None) => Ok(builder.with_no_client_auth()),
+        (chain, key) => chain
+            .zip(key)
+            .and_then(|(chain, key)| builder.with_client_auth_cert(chain, key).ok())
+            .ok_or("OTEL_EXPORTER_OTLP_CLIENT_KEY must be the key of OTEL_EXPORTER_OTLP_CLIENT_CERTIFICATE".into()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the collector's URL. `_` at the start of a name stands for `EXPORTER_OTLP_`.
+    fn read(pairs: &str) -> Result<Option<String>, String> {
+        let variables = |name: &str| {
+            let prefix = name.replace("OTEL_", "").replace("EXPORTER_OTLP", "") + "=";
+            pairs
+                .split(' ')
+                .find_map(|pair| Some(pair.strip_prefix(&prefix)?.to_owned()))
+        };
+        Ok(TraceSettings::read(&variables)?.map(|settings| settings.url))
+    }
+
+    #[test]
+    fn tracing_is_on_only_if_the_environment_asks_for_it() {
+        for (pairs, url) in [
+            ("SERVICE_NAME=a _PROTOCOL=grpc", None),
+            ("_ENDPOINT=http://a SDK_DISABLED=True", None),
+            ("_ENDPOINT=http://a TRACES_EXPORTER=none", None),
+            (
+                "TRACES_EXPORTER=OTLP",
+                Some("http://localhost:4318/v1/traces"),
+            ),
+            ("_ENDPOINT=http://a/b/", Some("http://a/b/v1/traces")),
+            (
+                "_ENDPOINT=http://a _TRACES_ENDPOINT=https://b/c",
+                Some("https://b/c"),
+            ),
+        ] {
+            assert_eq!(read(pairs).unwrap().as_deref(), url, "{pairs}");
+        }
+    }
+
+    #[test]
+    fn an_error_names_the_variable_and_not_its_value() {
+        for pairs in [
+            "_ENDPOINT=http://a:hidden@b",
+            "_ENDPOINT=hidden:4318",
+            "_TRACES_PROTOCOL=hidden",
+            "_HEADERS=Authorization:hidden",
+            "_TIMEOUT=10s",
+            "_CERTIFICATE=hidden",
+            "TRACES_SAMPLER=hidden",
+            "TRACES_SAMPLER_ARG=NaN TRACES_SAMPLER=traceidratio",
+        ] {
+            let error = read(&format!("{pairs} TRACES_EXPORTER=otlp")).unwrap_err();
+            assert!(
+                error.contains(pairs.split('=').next().unwrap()) && !error.contains("hidden"),
+                "{error}"
+            );
+        }
+    }
+}

@@ -1,0 +1,29 @@
+//! The state that the requests of one connection share.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use super::budget::MemoryAccount;
+use crate::tls::ClientChain;
+
+/// A client's connection.
+pub struct ConnectionInfo {
+    /// The address in the PROXY header, or else that of the socket's peer.
+    pub(super) peer: IpAddr,
+    /// Whether the peer is a trusted proxy, whose forwarding headers count.
+    pub(super) is_trusted: bool,
+    pub(super) certificates: ClientChain,
+    /// The connection's part of the memory budget.
+    pub(super) memory: Arc<MemoryAccount>,
+}
+
+impl ConnectionInfo {
+    pub(super) fn new(peer: IpAddr, is_trusted: bool) -> Self {
+        Self {
+            peer: peer.to_canonical(),
+            is_trusted,
+            certificates: ClientChain::default(),
+            memory: Arc::default(),
+        }
+    }
+}
