@@ -8,27 +8,33 @@ use crate::outcome::{FailedAttempt, FailureCause};
 
 /// The span of one attempt.
 pub(crate) struct AttemptSpan {
-/// `None` if the trace is not sampled.
-span: Option<Span>,
+    /// `None` if the trace is not sampled.
+    span: Option<Span>,
     traceparent: String,
 }
 
 impl AttemptSpan {
     /// Returns `None` if there is nothing to record, and the event's `traceparent` can stay.
     pub fn start(event: &Received<'_>, destination: &str) -> Option<Self> {
-let trace = Trace::of_message(event.context.delivery, event.traceparent)?;
-let Some(mut span) = trace.call("attempt") else {
- // The sender's header must not make the application sample either.
- event.traceparent.filter(|header| !header.ends_with("-00"))?;
- return Some(Self { span: None, traceparent: trace.traceparent() });
-};
+        let trace = Trace::of_message(event.context.delivery, event.traceparent)?;
+        let Some(mut span) = trace.call("attempt") else {
+            // The sender's header must not make the application sample either.
+            event
+                .traceparent
+                .filter(|header| !header.ends_with("-00"))?;
+            return Some(Self {
+                span: None,
+                traceparent: trace.traceparent(),
+            });
+        };
         span.link(event.traceparent);
         span.set("hookgate.destination", destination.to_owned());
         span.set("hookgate.replayed", event.context.has_flag(REPLAYED));
         span.set("cloudevents.event_id", event.id.to_owned());
         span.set("cloudevents.event_type", event.kind.to_owned());
         Some(Self {
-            traceparent: span.traceparent(), span: Some(span),
+            traceparent: span.traceparent(),
+            span: Some(span),
         })
     }
 
@@ -48,7 +54,7 @@ let Some(mut span) = trace.call("attempt") else {
 
     /// Omits the error's message, which can quote the response.
     pub fn end(self, outcome: &Result<(), FailedAttempt>) {
-let Some(mut span) = self.span else { return };
+        let Some(mut span) = self.span else { return };
         let result = result_label(outcome);
         span.set("hookgate.result", result);
         if let Err(failed) = outcome {

@@ -120,9 +120,16 @@ impl Directory {
         }
         let temporary = directory.join(format!("{:032x}", fastrand::u128(..)));
         let mut file = File::create_new(&temporary)?;
-        let written = bytes
-            .chunks(PIECE)
-            .try_for_each(|piece| file.write_all(piece).and_then(|()| file.sync_data()));
+        let written = bytes.chunks(PIECE).try_for_each(|piece| {
+            file.write_all(piece)?;
+            file.sync_data()?;
+            // A burst of large bodies would otherwise push the embedded queue out of the page cache.
+            #[cfg(target_os = "linux")]
+            if bytes.len() > hookgate_message::MAX_MESSAGE {
+                let _ = rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed);
+            }
+            Ok(())
+        });
         failpoint::here(BEFORE_RENAME);
         written
             .and_then(|()| self.publish(key, |path| fs::rename(&temporary, path)))

@@ -3,6 +3,7 @@
 
 mod body;
 mod early_reject;
+mod large;
 mod senders;
 
 use std::sync::Arc;
@@ -27,8 +28,8 @@ use crate::pipeline::Gateway;
 use crate::sender::{Sender, TrustedProxies};
 use crate::telemetry::Step;
 use crate::tenants::Source;
-use body::ReadPacer;
 use early_reject::EarlyReject;
+use large::{BufferPool, ReadPacer};
 
 /// The request handler of the listener that providers send webhooks to.
 pub struct Ingress<B> {
@@ -36,6 +37,7 @@ pub struct Ingress<B> {
     limits: ConnectionLimits,
     budget: Arc<MemoryBudget>,
     pacer: ReadPacer,
+    buffers: BufferPool,
     proxies: TrustedProxies,
     /// Set if the management API defines tenants.
     follower: Option<Follower>,
@@ -87,6 +89,7 @@ impl<B: Backend> Ingress<B> {
             limits,
             budget,
             pacer: ReadPacer::default(),
+            buffers: BufferPool::default(),
             proxies: TrustedProxies::default(),
             follower: None,
         }

@@ -3,14 +3,13 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use hookgate_process::priority::lower_if_large;
 use http_body_util::BodyExt as _;
 use hyper::body::{Body as _, Incoming};
-use tokio::sync::Semaphore;
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio::time::{Instant, timeout, timeout_at};
 
 use super::Ingress;
 use super::early_reject::EarlyReject;
+use super::large::TURN;
 use crate::backend::Backend;
 use crate::http::budget::BudgetShare;
 use crate::http::{ConnectionLimits, RequestHandler as _};
@@ -20,42 +19,6 @@ const LARGE_WAIT: Duration = Duration::from_mins(1);
 
 /// How much of a large body must arrive before memory is reserved for the rest.
 const LARGE_START: usize = 64 << 10;
-
-/// How much of a large body is read in one turn.
-const TURN: usize = 256 << 10;
-
-/// Lets large bodies be read in turns, so that the runtime's threads remain free for small deliveries. A turn ends at the
-/// timer's next millisecond, which allows about 100 MiB/s for each core.
-pub(super) struct ReadPacer(Semaphore);
-
-impl Default for ReadPacer {
-    fn default() -> Self {
-        let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        Self(Semaphore::new(cores.div_ceil(2)))
-    }
-}
-
-impl ReadPacer {
-    /// Waits for the next turn, and returns how long that took.
-    async fn wait(&self) -> Duration {
-        let began = Instant::now();
-        let _turn = self.0.acquire().await;
-        sleep(Duration::from_micros(1)).await;
-        began.elapsed()
-    }
-}
-
-/// Returns an empty buffer whose first `used` bytes are mapped. A page fault for a huge page can take milliseconds, which
-/// must not block a runtime thread.
-async fn mapped_buffer(capacity: usize, used: usize) -> Vec<u8> {
-    let mapped = tokio::task::spawn_blocking(move || {
-        let mut buffer = Vec::with_capacity(capacity);
-        lower_if_large(used, || buffer.resize(used, 1));
-        std::hint::black_box(&mut buffer).clear();
-        buffer
-    });
-    mapped.await.unwrap_or_default()
-}
 
 /// Counts a body's bytes as they arrive, because the declared length may be false.
 struct BodyReader {
@@ -153,6 +116,7 @@ impl<B: Backend> Ingress<B> {
                 .unwrap_or(reader.max_body),
             reader.read,
         );
+        let spare = self.buffers.join();
         timeout(
             LARGE_WAIT,
             share.reserve_large(size, self.max_waiting_streams()),
@@ -161,7 +125,8 @@ impl<B: Backend> Ingress<B> {
         .ok()
         .flatten()
         .ok_or(EarlyReject::NoRoom { read })?;
-        let mut all = mapped_buffer(size, reader.announced.map_or(0, |_| size)).await;
+        let mut buffer = spare.take(size, reader.announced.is_some()).await;
+        let all = &mut buffer.bytes;
         let (mut begun, mut turn_ends) = (Instant::now(), TURN);
         for part in start {
             all.extend_from_slice(&part);
@@ -179,7 +144,7 @@ impl<B: Backend> Ingress<B> {
                 tokio::task::yield_now().await;
             }
         }
-        Ok(all.into())
+        Ok(Bytes::from_owner(buffer))
     }
 
     /// Returns the buffer capacity for the `read` bytes received so far plus `more`. If the current capacity `so_far`
