@@ -14,6 +14,7 @@ crates() { cargo tree --locked --edges normal --prefix none --format '{p}' -p "$
 # The management API adds its own crate, axum, utoipa and their dependencies. rpds and hookgate-sql are in both programs.
 # The console adds its own crate, and maud with two dependencies for its macro.
 # The payload store adds only its own crate.
+# Tracing adds the OpenTelemetry SDK and exporter, with prost, rand and gzip. The gateway adds instant-acme, rcgen and proxy-header.
 # The `hookgate` program includes the worker, and therefore its PostgreSQL client.
 is_over=0
 while read -r package budget; do
@@ -24,8 +25,8 @@ while read -r package budget; do
         echo "hint: \`cargo tree --edges normal -p $package --invert CRATE\` shows why CRATE is a dependency"
     fi
 done <<'BUDGETS'
-hookgate 377
-hookgate-consumer 235
+hookgate 400
+hookgate-consumer 257
 hookgate-freshness 107
 hookgate-message 25
 BUDGETS

@@ -362,12 +362,13 @@ impl ConnectionServer {
                 .requests((stream, peer), activity, is_http2, handler, ended)
                 .await;
         };
+        let asks = handler.needs_client_certificates();
         // Boxed because the TLS state is large, and plaintext connections should not pay for it.
-        let accepting = Box::pin(tls.accept(stream, handler.needs_client_certificates()));
+        let accepting = Box::pin(tls.accept(stream, asks));
         let Some(stream) = timeout(header_timeout, accepting).await?? else {
             return Ok(());
         };
-        peer.certificates = ClientChain::of(stream.get_ref().1);
+        peer.certificates = asks.then(|| ClientChain::of(stream.get_ref().1));
         let is_http2 = stream.get_ref().1.alpn_protocol() == Some(b"h2");
         self.requests((stream, peer), activity, is_http2, handler, ended)
             .await
@@ -386,6 +387,7 @@ impl ConnectionServer {
     ) -> Result<(), ConnectionError> {
         activity.rests();
         let (peer, running) = (Arc::new(peer), Arc::clone(activity));
+        let info = Arc::clone(&peer);
         let service = service_fn(move |request: Request<Incoming>| {
             let (handler, peer) = (Arc::clone(&handler), Arc::clone(&peer));
             let at_work = running.begins();
@@ -399,11 +401,11 @@ impl ConnectionServer {
         });
         if is_http2 {
             let connection = pin!(self.http2.serve_connection(TokioIo::new(stream), service));
-            self.keep(connection, activity, ended).await
+            self.keep(connection, &info, activity, ended).await
         } else {
             let stream = TokioIo::new(WatchedStream::new(stream, Arc::clone(activity)));
             let connection = pin!(self.http1.serve_connection(stream, service));
-            self.keep(connection, activity, ended).await
+            self.keep(connection, &info, activity, ended).await
         }
     }
 
@@ -419,6 +421,7 @@ impl ConnectionServer {
     async fn keep<C: GracefulConnection<Error = hyper::Error>>(
         &self,
         mut connection: Pin<&mut C>,
+        info: &ConnectionInfo,
         activity: &ConnectionActivity,
         mut ended: watch::Receiver<()>,
     ) -> Result<(), ConnectionError> {
@@ -427,6 +430,7 @@ impl ConnectionServer {
             over = connection.as_mut() => return Ok(over?),
             over = self.over(activity) => over,
             _ = ended.changed() => CloseReason::Idle,
+            () = info.close.notified() => CloseReason::Idle,
         };
         if over == CloseReason::SlowHead {
             return Err(connection_log::HeaderTimeout.into());

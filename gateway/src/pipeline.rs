@@ -188,7 +188,7 @@ struct PreparedMessage {
     object: Option<ObjectDigest>,
 }
 
-/// How long a large body may wait for a plugin thread.
+/// How long a large body may wait for a plugin thread, or for the memory to encode it.
 const LARGE_PLUGIN_WAIT: Duration = Duration::from_secs(30);
 
 /// The result of one pipeline step.

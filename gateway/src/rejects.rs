@@ -334,6 +334,7 @@ mod tests {
 
     fn reject(source: &str, at: usize, cause: RejectCause) -> RejectedDelivery {
         RejectedDelivery {
+            sender: None,
             delivery: Uuid::nil(),
             received_at: at as u64,
             source: Some(source.into()),

@@ -28,7 +28,7 @@ pub struct Webhook {
     pub subject: Option<String>,
     /// The body's content type.
     pub content_type: Option<String>,
-    /// The W3C `traceparent` of the webhook request.
+    /// The W3C `traceparent`: Hookgate's if tracing is on, and otherwise that of the webhook request.
     pub traceparent: Option<String>,
     /// Details of the webhook request: the provider's headers ([`Context::header`]), method, path and query, the flags
     /// and the provider's sequence number.

@@ -186,6 +186,8 @@ pub(crate) fn decode(stored: &[u8]) -> Result<(Payload, Signatures)> {
         .into_iter()
         .filter(|name| context.header(name).is_none());
     let own = own.filter_map(|name| Some((name, message.attribute(name)?)));
+    // The gateway's own trace is named after the delivery, and was not in the request.
+    let own = own.filter(|(_, value)| !value.contains(&context.delivery.simple().to_string()));
     let forwarded = context
         .headers
         .iter()

@@ -37,7 +37,7 @@ pub mod attribute {
     pub const SUBJECT: &str = "ce-subject";
     /// The `Content-Type` header of the webhook request.
     pub const CONTENT_TYPE: &str = "content-type";
-    /// The `traceparent` header of the webhook request (W3C Trace Context).
+    /// The W3C `traceparent`: Hookgate's if tracing is on, and otherwise that of the webhook request.
     pub const TRACEPARENT: &str = "traceparent";
     /// A [`Context`](crate::Context), serialized as JSON.
     pub const HOOKGATE: &str = "hookgate";

@@ -26,7 +26,7 @@ pub struct Received<'a> {
     pub group: &'a str,
     /// The `Content-Type` header of the webhook request.
     pub content_type: Option<&'a str>,
-    /// The `traceparent` header of the webhook request (W3C Trace Context).
+    /// The W3C `traceparent`: Hookgate's if tracing is on, and otherwise that of the webhook request.
     pub traceparent: Option<&'a str>,
     /// Further details of the webhook request, from the `hookgate` attribute.
     pub context: Context<'a>,

@@ -10,6 +10,14 @@ use uuid::Uuid;
 use crate::TRACER;
 use crate::metrics::METRICS;
 
+#[allow(
+    clippy::disallowed_methods,
+    reason = "spans need a finer resolution than `Clock` has, and nothing depends on their times"
+)]
+pub(crate) fn now() -> SystemTime {
+    SystemTime::now()
+}
+
 /// The contents of a `traceparent` header.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct SpanIds {
@@ -132,7 +140,7 @@ impl Span {
 impl Drop for Span {
     fn drop(&mut self) {
         if let (Some(mut data), Some(tracer)) = (self.data.take(), TRACER.get()) {
-            data.end_time = SystemTime::now().max(data.start_time);
+            data.end_time = now().max(data.start_time);
             METRICS.recorded.inc();
             tracer.processor.on_end(*data);
         }

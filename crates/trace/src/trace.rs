@@ -1,13 +1,13 @@
 //! Derives a trace from a delivery's id, and decides whether it is sampled.
 
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use opentelemetry::trace::SpanKind;
 use uuid::Uuid;
 
 use crate::TRACER;
 use crate::settings::Sampler;
-use crate::span::{Span, SpanIds};
+use crate::span::{Span, SpanIds, now};
 
 /// The trace of one delivery. Its methods start a span only if it is sampled.
 #[derive(Debug, Clone, Copy)]
@@ -71,7 +71,7 @@ impl Trace {
     pub fn root(self, name: &'static str) -> Option<Span> {
         self.root
             .is_sampled
-            .then(|| Span::new(name, SpanKind::Server, self.root, 0, SystemTime::now()))
+            .then(|| Span::new(name, SpanKind::Server, self.root, 0, now()))
     }
 
     /// Starts the span of a call to another service.
@@ -95,7 +95,7 @@ impl Trace {
                 kind,
                 ids,
                 if self.has_root { self.root.span } else { 0 },
-                SystemTime::now() - elapsed,
+                now() - elapsed,
             )
         })
     }

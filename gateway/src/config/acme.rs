@@ -42,7 +42,7 @@ impl Acme {
         problems: &mut Problems,
     ) -> AcmeSettings {
         let mut error = |key, what: &str, hint| {
-            problems.add_new(Problem::error(section().then(key), what).hint(hint))
+            problems.add_new(Problem::error(section().then(key), what).hint(hint));
         };
         let domains: BTreeSet<_> = self
             .domains

@@ -20,6 +20,17 @@ impl LoadedConfig {
                 problems.add(Problem::warning(at, error.to_string()));
             }
         }
+        if let Some(Err(error)) = self
+            .settings
+            .acme
+            .as_ref()
+            .map(|acme| embedded::try_directory(&acme.path))
+        {
+            problems.add(Problem::warning(
+                KeyPath::new(&["server", "acme", "path"]),
+                error.to_string(),
+            ));
+        }
         self.located(problems)
     }
 }

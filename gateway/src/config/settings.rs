@@ -22,7 +22,7 @@ use super::listen::ConsumerSettings;
 use super::problem::KeyPath;
 use super::secret::SecretRef;
 use super::senders::SenderSettings;
-use super::tls::CertificateSettings;
+use super::tls::{CertificateSettings, TlsListener};
 use crate::delivery::{Name, Ordering};
 use crate::pipeline::Timing;
 use crate::providers::registry::PinnedDigests;
@@ -255,6 +255,19 @@ impl Settings {
         if let (Some(before), Some(now)) = (&mut before.consumers, &self.consumers) {
             before.access_keys.clone_from(&now.access_keys);
         }
+        // Turning TLS off needs a restart, so a listener keeps its last certificates.
+        let listeners: Vec<_> = self
+            .certificates
+            .iter()
+            .map(|own| own.listener)
+            .chain(before.acme.as_ref().map(|_| TlsListener::Ingress))
+            .collect();
+        self.certificates.extend(
+            before
+                .certificates
+                .drain(..)
+                .filter(|own| !listeners.contains(&own.listener)),
+        );
         let mut sections = Vec::new();
         // These settings have defaults that depend on whether there are destinations.
         let (policy, fixed) = (&mut self.backend.policy, &before.backend.policy);

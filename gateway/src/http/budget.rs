@@ -152,7 +152,8 @@ impl BudgetShare {
         let is_first = waiting.available_permits() == max_waiting as usize;
         let _waiting = waiting.try_acquire().ok()?;
         // Further ones are HTTP/2 streams, each of which buffers its flow control window while it waits.
-        (is_first || self.grow_to(self.bytes + STREAM_WINDOW as usize)).then_some(())?;
+        (is_first || (!self.is_crowded() && self.grow_to(self.bytes + STREAM_WINDOW as usize)))
+            .then_some(())?;
         let ([all, source, _], most) = (&self.parts, self.budget.most);
         let acquire = |account: &MemoryAccount, limit: usize| {
             let room = account

@@ -3,6 +3,8 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use tokio::sync::Notify;
+
 use super::budget::MemoryAccount;
 use crate::tls::ClientChain;
 
@@ -12,7 +14,10 @@ pub struct ConnectionInfo {
     pub(super) peer: IpAddr,
     /// Whether the peer is a trusted proxy, whose forwarding headers count.
     pub(super) is_trusted: bool,
-    pub(super) certificates: ClientChain,
+    /// `None` if the client was not asked for a certificate.
+    pub(super) certificates: Option<ClientChain>,
+    /// Closes the connection once its requests in flight have ended.
+    pub(super) close: Notify,
     /// The connection's part of the memory budget.
     pub(super) memory: Arc<MemoryAccount>,
 }
@@ -22,7 +27,8 @@ impl ConnectionInfo {
         Self {
             peer: peer.to_canonical(),
             is_trusted,
-            certificates: ClientChain::default(),
+            certificates: None,
+            close: Notify::new(),
             memory: Arc::default(),
         }
     }

@@ -110,7 +110,12 @@ impl<B: Backend> Ingress<B> {
     /// Finds a source that another gateway may just have created. Providers give up after a 404, so that is the outcome only
     /// if the control store confirms it.
     #[cold]
-    async fn find_new(&self, path: &str) -> Result<(Arc<Source>, String), Outcome> {
+    async fn find_new(
+        &self,
+        request: &Request<Incoming>,
+        connection: &ConnectionInfo,
+    ) -> Result<(Arc<Source>, String), Outcome> {
+        let path = request.uri().path();
         let is_possible = |route: &DeliveryPath<'_>| {
             Name::new(route.tenant)
                 .and(Name::new(route.source))
@@ -123,6 +128,28 @@ impl<B: Backend> Ingress<B> {
             .zip(DeliveryPath::of(path).filter(is_possible))
         else {
             return Err(Outcome::UnknownSource);
+        };
+        // A connection with a wide flow control window can buffer this stream's window while the request waits.
+        let _share = if request.version() == http::Version::HTTP_2 && self.max_waiting_streams() > 1
+        {
+            let announced = request
+                .body()
+                .size_hint()
+                .upper()
+                .and_then(|size| u32::try_from(size).ok());
+            let mut share = self
+                .budget
+                .share("", &connection.memory)
+                .ok_or(Outcome::Unavailable)?;
+            let buffered = announced.unwrap_or(u32::MAX).min(super::STREAM_WINDOW);
+            Some(
+                share
+                    .grow_to(buffered as usize)
+                    .then_some(share)
+                    .ok_or(Outcome::Unavailable)?,
+            )
+        } else {
+            None
         };
         let is_current = follower.refresh(route.tenant).await;
         self.find(path).ok_or(if is_current {
@@ -301,7 +328,7 @@ impl<B: Backend> RequestHandler for Ingress<B> {
         };
         let found = match self.find(request.uri().path()) {
             Some(found) => Ok(found),
-            None => Box::pin(self.find_new(request.uri().path())).await,
+            None => Box::pin(self.find_new(&request, connection)).await,
         };
         let (source, rest) = match found {
             Ok(found) => found,

@@ -67,8 +67,22 @@ impl<B: Backend> Gateway<B> {
         let body = authenticated.delivery.body.clone();
         let size = body.len();
         if !blocking(size, move || is_queue_text(&body)).await? {
-            authenticated.hold =
-                Arc::new((authenticated.hold, self.base64_copies.reserve(size).await));
+            // The provider of a source that spills would not send the event again.
+            let limit = if source.policy.spills {
+                Duration::MAX
+            } else {
+                super::LARGE_PLUGIN_WAIT
+            };
+            let copy = tokio::time::timeout(limit, self.base64_copies.reserve(size)).await;
+            let copy = copy.map_err(|_| {
+                self.not_now(
+                    source,
+                    &authenticated.delivery,
+                    "no-memory",
+                    "other large bodies are using the memory for base64",
+                )
+            })?;
+            authenticated.hold = Arc::new((authenticated.hold, copy));
         }
         authenticated.arrived = tokio::time::Instant::now();
         let (gateway, source) = (Arc::clone(self), Arc::clone(source));

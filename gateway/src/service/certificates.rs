@@ -66,6 +66,10 @@ impl CertificateState {
             .map_or_else(|error| self.error.as_ref() != Some(error), Option::is_some)
         {
             // The key or an intermediate certificate may be about to follow.
+            #[allow(
+                clippy::disallowed_methods,
+                reason = "this is a blocking thread, and no event marks the end of a write"
+            )]
             std::thread::sleep(SETTLED);
             found = self.replacement(files, from, now);
         }
@@ -143,6 +147,18 @@ impl Certificates {
         })
     }
 
+    /// Fails if a reload adds a certificate that is not valid now. It may replace a valid one of another name.
+    pub fn check_added(&self, loaded: &[(String, ServerCertificate)]) -> Result<(), String> {
+        let by_name = self.by_name.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut added = loaded
+            .iter()
+            .filter(|(name, _)| !by_name.contains_key(name));
+        added.try_for_each(|(name, new)| {
+            new.check_validity(self.clock.wall_ms() / 1000)
+                .map_err(|reason| format!("{name}: {reason}"))
+        })
+    }
+
     /// Reads all certificates again. Blocks.
     pub fn refresh(&self, settings: &Settings, from: &impl Environment) {
         self.update(settings, |state, own, now| state.refresh(own, from, now));
@@ -166,7 +182,7 @@ impl Certificates {
                 refresh(state, own, now);
                 usable.extend(state.current.clone());
             }
-            // Turning TLS off needs a restart.
+            // A file may have changed since a reload validated it.
             if !usable.is_empty() || (*listener == TlsListener::Ingress && settings.acme.is_some())
             {
                 tls.set_certificates(usable);

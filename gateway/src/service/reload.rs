@@ -293,6 +293,7 @@ impl Reloader {
             warnings: old.loaded.problems.none(),
         };
         let parts = start::assemble(&self.file, &given, fetched, &mut change)?;
+        self.certificates.check_added(&parts.certificates)?;
         change::judge_routes(&parts.loaded, &old.loaded, change.object.as_deref())?;
         if let Some(retention) = self.gateway.queue_limits.load().retention {
             let (short, _) = parts.loaded.outlives(retention);

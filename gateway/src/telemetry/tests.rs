@@ -36,6 +36,8 @@ fn used() -> Telemetry {
     telemetry.separate_queue_depth("large", 0);
     telemetry.reloaded(true);
     telemetry.backup_ended(true);
+    telemetry.certificates.set_expiry("server", 1, true);
+    telemetry.certificates.set_failing("server", true);
     telemetry.control_metrics().count_request(200);
     telemetry.control_metrics().count_page(200);
     telemetry

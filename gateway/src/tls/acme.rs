@@ -24,7 +24,7 @@ use crate::telemetry::SharedTelemetry;
 const NAME: &str = "server.acme";
 
 /// The delay after the first failure. It is quadrupled each time, because Let's Encrypt allows five failures per hour.
-const FIRST_RETRY: Duration = Duration::from_secs(10);
+const FIRST_RETRY: Duration = Duration::from_secs(12);
 const MAX_RETRY: Duration = Duration::from_hours(1);
 
 const ORDER_TIMEOUT: Duration = Duration::from_mins(5);

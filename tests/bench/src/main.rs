@@ -14,6 +14,7 @@
 //! | `worker` | consumes the embedded queue with the worker (see [`worker`]) |
 //! | `single` | measures the path from provider to application in one and two processes (see [`single`]) |
 //! | `builds` | compares builds of the single program on that path |
+//! | `tracing` | measures the cost of traces on that path |
 //! | `isolation`, `drain` | measure the effect of an outage on another tenant, and a large backlog (see [`isolation`]) |
 //! | `history-ingest`, `history-search` | measure the cost of recording, and searches in a large history (see [`history`]) |
 //! | `large` | measures small events beside bursts of large ones, and the spill (see [`large`]) |
@@ -73,11 +74,10 @@ const USAGE: &str = "ladder serve 1|2|3, ladder sandbox, ladder sign LENGTH COUN
     ladder silent, ladder endless-plugin FILE, ladder fsync DIRECTORY, ladder queue HOOKGATE DEPTH, \
     ladder worker HOOKGATE WORKER.., ladder backlog HOOKGATE WORKER DEPTH, \
     ladder poison HOOKGATE WORKER SVG, ladder parked HOOKGATE WORKER.., ladder postgres HOOKGATE WORKER, \
-    ladder hot-row HOOKGATE WORKER, ladder single HOOKGATE WORKER, ladder builds HOOKGATE.., \
+    ladder hot-row HOOKGATE WORKER, ladder single HOOKGATE WORKER, ladder builds HOOKGATE.., ladder tracing HOOKGATE.., \
     ladder isolation HOOKGATE, ladder drain HOOKGATE EVENTS, ladder history-ingest HOOKGATE, ladder history-search HOOKGATE EVENTS, \
     ladder large HOOKGATE [DIRECTORY], ladder control HOOKGATE TENANTS, ladder console HOOKGATE sqlite|postgres EVENTS TENANTS";
 
-#[allow(clippy::print_stdout, reason = "a program for people")]
 fn main() {
     let arguments: Vec<_> = std::env::args().skip(1).collect();
     match arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
@@ -111,53 +111,48 @@ fn main() {
             let lasts = Duration::from_secs(number(seconds).into());
             crowd::busy(number(thousandths), lasts);
         }
-        ["queue", gateway, depth] => queue::measure(gateway, number(depth)).expect("a measurement"),
-        ["worker", gateway, ref workers @ ..] => {
-            worker::speed(gateway, workers).expect("a measurement");
-        }
-        ["single", gateway, worker] => single::compare(gateway, worker).expect("a measurement"),
-        ["builds", ref gateways @ ..] => single::compare_builds(gateways).expect("a measurement"),
-        ["isolation", gateway] => isolation::outages(gateway).expect("a measurement"),
-        ["control", gateway, tenants] => {
-            control::measure(gateway, number(tenants)).expect("a measurement");
-        }
+        ["silent"] => crowd::silent().expect("a port"),
+        ["endless-plugin", file] => crowd::endless_plugin(file).expect("a writable file"),
+        ["redis", delay] => stand_in::redis(Duration::from_millis(number(delay).into())),
+        ["aws", delay] => stand_in::aws(Duration::from_millis(number(delay).into())),
+        ["fsync", directory] => fsync(directory).expect("a directory that can be written to"),
+        ref other => measure(other).expect("a measurement"),
+    }
+}
+
+/// Runs a benchmark that starts Hookgate's programs itself.
+#[allow(clippy::print_stdout, reason = "a program for people")]
+fn measure(arguments: &[&str]) -> queue::Result<()> {
+    match *arguments {
+        ["queue", gateway, depth] => queue::measure(gateway, number(depth)),
+        ["worker", gateway, ref workers @ ..] => worker::speed(gateway, workers),
+        ["single", gateway, worker] => single::compare(gateway, worker),
+        ["builds", ref gateways @ ..] => single::compare_builds(gateways),
+        ["isolation", gateway] => isolation::outages(gateway),
+        ["control", gateway, tenants] => control::measure(gateway, number(tenants)),
         [
             "console",
             gateway,
             store @ ("sqlite" | "postgres"),
             events,
             tenants,
-        ] => {
-            console::measure(gateway, store, number(events), number(tenants))
-                .expect("a measurement");
-        }
-        ["history-ingest", gateway] => history::ingest(gateway).expect("a measurement"),
-        ["history-search", gateway, events] => {
-            history::search::measure(gateway, number(events)).expect("a measurement");
-        }
-        ["drain", gateway, events] => {
-            isolation::large_backlog(gateway, number(events)).expect("a measurement");
-        }
-        ["backlog", gateway, worker, depth] => {
-            worker::backlog(gateway, worker, number(depth)).expect("a measurement");
-        }
-        ["poison", gateway, worker, plot] => {
-            parking::poison(gateway, worker, plot).expect("a measurement");
-        }
-        ["parked", gateway, ref workers @ ..] => {
-            parking::large(gateway, workers).expect("a measurement");
-        }
-        ["postgres", gateway, worker] => postgres::speed([gateway, worker]).expect("a measurement"),
-        ["hot-row", gateway, worker] => hot_row::compare([gateway, worker]).expect("a measurement"),
-        ["silent"] => crowd::silent().expect("a port"),
-        ["endless-plugin", file] => crowd::endless_plugin(file).expect("a writable file"),
-        ["redis", delay] => stand_in::redis(Duration::from_millis(number(delay).into())),
-        ["aws", delay] => stand_in::aws(Duration::from_millis(number(delay).into())),
-        ["fsync", directory] => fsync(directory).expect("a directory that can be written to"),
+        ] => console::measure(gateway, store, number(events), number(tenants)),
+        ["history-ingest", gateway] => history::ingest(gateway),
+        ["history-search", gateway, events] => history::search::measure(gateway, number(events)),
+        ["drain", gateway, events] => isolation::large_backlog(gateway, number(events)),
+        ["backlog", gateway, worker, depth] => worker::backlog(gateway, worker, number(depth)),
+        ["poison", gateway, worker, plot] => parking::poison(gateway, worker, plot),
+        ["parked", gateway, ref workers @ ..] => parking::large(gateway, workers),
+        ["postgres", gateway, worker] => postgres::speed([gateway, worker]),
+        ["hot-row", gateway, worker] => hot_row::compare([gateway, worker]),
+        ["tracing", gateway, ref others @ ..] => single::compare_tracing(gateway, others),
         ["large", gateway, ref parent @ ..] if parent.len() < 2 => {
-            large::measure(gateway, parent.first().copied()).expect("a measurement");
+            large::measure(gateway, parent.first().copied())
         }
-        _ => println!("{USAGE}"),
+        _ => {
+            println!("{USAGE}");
+            Ok(())
+        }
     }
 }
 

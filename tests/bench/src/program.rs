@@ -38,11 +38,23 @@ impl Drop for Program {
 
 impl Program {
     pub fn start(program: &str, command: &str, config: &Path, text: &str) -> Result<Self> {
+        Self::start_with(program, command, config, text, &[])
+    }
+
+    /// Like [`Self::start`], with further environment variables.
+    pub fn start_with(
+        program: &str,
+        command: &str,
+        config: &Path,
+        text: &str,
+        variables: &[(&str, &str)],
+    ) -> Result<Self> {
         std::fs::write(config, text)?;
         let mut process = Command::new(program)
             .args([command, "--config"])
             .arg(config)
             .envs([("SECRET", SECRET), ("RUST_LOG", "error")])
+            .envs(variables.iter().copied())
             .stdout(Stdio::piped())
             .spawn()?;
         let mut ready = String::new();

@@ -41,6 +41,8 @@ enum Setup<'a> {
     TwoProcesses(&'a str),
     /// `hookgate serve` with this many tenants, each with a source, a destination and a route. One of them gets events.
     OneProcess(u32),
+    /// `hookgate serve` with one tenant. It sends this fraction of the traces to the collector at this address.
+    Traced(&'a str, SocketAddr),
 }
 
 impl Setup<'_> {
@@ -67,6 +69,24 @@ impl Setup<'_> {
                 }
                 Ok(vec![Program::start(gateway, "serve", &config, &text)?])
             }
+            Self::Traced(ratio, collector) => {
+                let variables = [
+                    (
+                        "OTEL_EXPORTER_OTLP_ENDPOINT",
+                        &*format!("http://{collector}"),
+                    ),
+                    ("OTEL_TRACES_SAMPLER", "parentbased_traceidratio"),
+                    ("OTEL_TRACES_SAMPLER_ARG", ratio),
+                    ("OTEL_BSP_SCHEDULE_DELAY", "500"),
+                ];
+                Ok(vec![Program::start_with(
+                    gateway,
+                    "serve",
+                    &config,
+                    &format!("{HEAD}[tenants.t]\n{SOURCE}{own}"),
+                    &variables,
+                )?])
+            }
             Self::TwoProcesses(worker) => {
                 let listener =
                     "queue.listen = { address = '127.0.0.1:0', access_keys.ladder = 'env:SECRET' }";
@@ -92,6 +112,7 @@ impl Setup<'_> {
     fn name(self) -> String {
         match self {
             Self::TwoProcesses(_) => "gateway and worker".into(),
+            Self::Traced(ratio, _) => format!("tracing with the ratio {ratio}"),
             Self::OneProcess(1) => "one process, 1 tenant".into(),
             Self::OneProcess(tenants) => format!("one process, {tenants} tenants"),
         }
@@ -192,6 +213,36 @@ pub fn compare(gateway: &str, worker: &str) -> Result<()> {
         Setup::OneProcess(10_000),
     ];
     measure(&setups.map(|setup| (setup.name(), setup, gateway)))
+}
+
+/// Compares sampling ratios with no tracing, and with other builds.
+pub fn compare_tracing(gateway: &str, others: &[&str]) -> Result<()> {
+    let (runtime, exports) = (tokio::runtime::Runtime::new()?, Arc::new(Semaphore::new(0)));
+    let listener = runtime.block_on(TcpListener::bind("127.0.0.1:0"))?;
+    let collector = listener.local_addr()?;
+    runtime.spawn(worker::destination(
+        listener,
+        Arc::clone(&exports),
+        Duration::ZERO,
+        |_| true,
+    ));
+    let setups = [
+        Setup::OneProcess(1),
+        Setup::Traced("0.01", collector),
+        Setup::Traced("1", collector),
+    ];
+    let mut setups = setups.map(|setup| (setup.name(), setup, gateway)).to_vec();
+    setups.extend(
+        others
+            .iter()
+            .map(|other| ((*other).to_owned(), Setup::OneProcess(1), *other)),
+    );
+    measure(&setups)?;
+    println!(
+        "\nthe collector received {} batches",
+        exports.available_permits()
+    );
+    Ok(())
 }
 
 /// Compares builds of `hookgate`. Each has a second tenant, so that events may move to the backlog.

@@ -159,26 +159,29 @@ impl Control {
 
 /// Limits the fields of an object, because every process validates them at each change to the tenant.
 fn check_size(value: &Value, path: &KeyPath) -> ApiResult<()> {
-    const MAX_ENTRIES: usize = 32;
     const MAX_KEY: usize = 64;
-    const MAX_TEXT: usize = 4096;
+    let (max_entries, max_text) = match path.keys().first().map(String::as_str) {
+        Some("allow_from") => (512, 64),
+        Some("client_certificate") => (32, 32 << 10),
+        _ => (32, 4096),
+    };
     let message = match value {
-        Value::String(text) if text.len() > MAX_TEXT => {
-            format!("the value must have at most {MAX_TEXT} bytes")
+        Value::String(text) if text.len() > max_text => {
+            format!("the value must have at most {max_text} bytes")
         }
-        Value::Array(items) if items.len() <= MAX_ENTRIES => {
+        Value::Array(items) if items.len() <= max_entries => {
             return items.iter().try_for_each(|item| check_size(item, path));
         }
         Value::Object(fields) if fields.keys().any(|key| key.len() > MAX_KEY) => {
             format!("a name must have at most {MAX_KEY} bytes")
         }
-        Value::Object(fields) if fields.len() <= MAX_ENTRIES => {
+        Value::Object(fields) if fields.len() <= max_entries => {
             return fields
                 .iter()
                 .try_for_each(|(key, field)| check_size(field, &path.then(key)));
         }
         Value::Array(_) | Value::Object(_) => {
-            format!("the value must have at most {MAX_ENTRIES} entries")
+            format!("the value must have at most {max_entries} entries")
         }
         _ => return Ok(()),
     };

@@ -14,6 +14,7 @@ fn source() -> SourceSettings {
     use crate::delivery::{Name, Ordering};
     use crate::tenants::ClaimOutage;
     SourceSettings {
+        senders: crate::config::senders::SenderSettings::default(),
         limits: crate::tenants::TenantLimits::default(),
         tenant: Name::new("acme").unwrap(),
         name: Name::new("s").unwrap(),

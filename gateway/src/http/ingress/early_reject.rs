@@ -80,6 +80,9 @@ impl<B: Backend> Ingress<B> {
             EarlyReject::Forbidden { kind, reason } => {
                 tracing::info!(target: INGRESS, kind, reason, left_out, "sender not allowed: refused with 403");
             }
+            EarlyReject::NotAsked => {
+                tracing::info!(target: INGRESS, left_out, "the connection was not asked for a client certificate: refused with 503");
+            }
             EarlyReject::Method(method) => tracing::info!(
                 target: INGRESS,
                 %method, left_out,
@@ -141,6 +144,8 @@ impl<B: Backend> Ingress<B> {
 /// The reason why a delivery was rejected before its body was fully read.
 #[derive(Debug)]
 pub(super) enum EarlyReject {
+    /// The connection was opened before any source required a client certificate.
+    NotAsked,
     /// The source does not allow the sender's address or client certificate.
     Forbidden { kind: &'static str, reason: String },
     /// Sources do not accept this HTTP method.
@@ -163,7 +168,8 @@ impl EarlyReject {
     fn reason(&self, limits: &ConnectionLimits, source: &Source) -> String {
         match self {
             Self::Forbidden { reason, .. } => reason.clone(),
-            Self::Method(method) => format!("sources do not accept the method {method}"),
+            Self::NotAsked => "the connection is older than the source's `client_certificate`, so the sender must reconnect".into(),
+Self::Method(method) => format!("sources do not accept the method {method}"),
             Self::TooLarge { size, max_body } if Some(*max_body) == source.policy.max_body => {
                 format!(
                     "the body has at least {size} bytes, but the source's `max_body` allows {max_body}"
@@ -188,6 +194,7 @@ impl EarlyReject {
     fn kind(&self) -> &'static str {
         match self {
             Self::Forbidden { kind, .. } => kind,
+            Self::NotAsked => "reconnect",
             Self::Method(_) => "method",
             Self::TooLarge { .. } => "too-large",
             Self::TooSlow { .. } => "too-slow",
@@ -202,7 +209,7 @@ impl EarlyReject {
             Self::Method(_) => Outcome::Method,
             Self::TooLarge { .. } => Outcome::TooLarge,
             Self::TooSlow { .. } => Outcome::TooSlow,
-            Self::TooMany | Self::NoRoom { .. } => Outcome::Unavailable,
+            Self::NotAsked | Self::TooMany | Self::NoRoom { .. } => Outcome::Unavailable,
         }
     }
 }

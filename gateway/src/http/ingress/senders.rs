@@ -38,8 +38,11 @@ impl<B> Ingress<B> {
         let Some(rule) = &ready.senders.certificate else {
             return Ok(());
         };
-        connection
-            .certificates
+        let Some(chain) = &connection.certificates else {
+            connection.close.notify_one();
+            return Err(EarlyReject::NotAsked);
+        };
+        chain
             .verify(rule, self.gateway.clock.wall_ms() / 1000)
             .map_err(|reason| forbidden("client-certificate", reason))
     }

@@ -117,6 +117,8 @@ async fn new_order(settings: &AcmeSettings, client: AcmeClient) -> Result<Order,
             result => return Ok(result?),
         }
     }
+    // Servers limit the number of new accounts, so first make sure that this one can be stored.
+    storage::write(storage::account_path(settings), Zeroizing::default()).await?;
     let contact = settings
         .email
         .as_ref()

@@ -93,7 +93,7 @@ async fn a_bad_replacement_leaves_the_previous_certificate_in_use() {
             &site,
             "hooks.pem",
             &format!("{}{}", new.key, new.certificate),
-        )
+        );
     };
     let [good, mut half, mut half_chain, mut empty, mut mismatched] =
         [HOST; 5].map(|name| authority.issue(name));
@@ -209,4 +209,19 @@ async fn a_certificate_in_secrets_manager_is_rotated() {
     authority.sees(gateway.ingress, HOST, &first).await;
     let second = store("PutSecretValue").await;
     authority.sees(gateway.ingress, HOST, &second).await;
+}
+
+#[tokio::test]
+async fn a_reload_cannot_leave_a_listener_without_a_valid_certificate() {
+    let (site, authority) = tls_site(&[TLS]).await;
+    let gateway = site.serve().await;
+    authority.issue_for(HOST, [-9, -1]).install(&site, "next");
+    let renamed = "server.certificates.next = { certificate = 'next.pem', key = 'next.key' }";
+    edit(&site, TLS, renamed);
+    logs(&site, "server.certificates.next: the certificate expired").await;
+    edit(&site, renamed, "");
+    logs(&site, "changes in [server] take effect at the next start").await;
+    authority.issue(HOST).install(&site, "hooks");
+    logs(&site, "the certificate was replaced").await;
+    assert_eq!(authority.client(None).deliver(&gateway).await, Some(202));
 }

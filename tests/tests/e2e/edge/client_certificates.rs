@@ -2,6 +2,7 @@
 
 use rcgen::{CertificateParams, DnType, ExtendedKeyUsagePurpose, SanType};
 
+use super::senders::call;
 use super::*;
 
 const NAME: &str = "provider.test";
@@ -103,4 +104,56 @@ async fn a_reload_adds_the_requirement_and_replaces_the_authority() {
     write(&site, "ca.pem", &next.pem());
     gets(&new, 202).await;
     assert_eq!(old.deliver(&gateway).await, Some(403));
+}
+
+#[tokio::test]
+async fn only_an_admin_adds_the_requirement_and_an_older_connection_must_reconnect() {
+    let (site, authority) = tls_site(&[TLS, API]).await;
+    let gateway = site.serve().await;
+    let client = authority.client(Some(&authority.issue(NAME)));
+    let older = client
+        .handshake(connect(1, gateway.ingress).await, HOST)
+        .await
+        .unwrap();
+    call(&gateway, API_KEY, "PUT tenants/shop", &json!({}), 201).await;
+    let token = call(
+        &gateway,
+        API_KEY,
+        "POST tokens",
+        &json!({ "name": "shop", "role": "tenant", "tenant": "shop" }),
+        201,
+    )
+    .await;
+    let source = json!({
+        "plugin": "github", "secrets": { "secret": [SECRET] }, "allow_from": vec!["127.0.0.1"; 512],
+        "client_certificate": { "authority": authority.pem().repeat(12), "names": [NAME] },
+    });
+    for (token, expected) in [(token["secret"].as_str().unwrap(), 403), (API_KEY, 201)] {
+        call(
+            &gateway,
+            token,
+            "PUT tenants/shop/sources/github",
+            &source,
+            expected,
+        )
+        .await;
+    }
+    // Nothing in this request asks for the connection to be closed.
+    let answer = exchange(older, b"GET /in/shop/github HTTP/1.1\r\nHost: a\r\n\r\n").await;
+    assert_eq!(answer.unwrap().status, 503);
+    let request = serialize(
+        &Signed {
+            target: "/in/shop/github".into(),
+            ..github("a1", 200)
+        },
+        &[],
+    );
+    for (client, expected) in [(authority.client(None), 403), (client, 202)] {
+        assert_eq!(
+            client
+                .send(connect(1, gateway.ingress).await, &request)
+                .await,
+            Some(expected)
+        );
+    }
 }

@@ -103,7 +103,13 @@ async fn the_sender_appears_in_the_log_the_rejections_and_the_history() {
 }
 
 /// Sends a request below `/api/v1/`, expects a status, and returns the body.
-async fn call(gateway: &Gateway, token: &str, line: &str, body: &Value, expected: u16) -> Value {
+pub async fn call(
+    gateway: &Gateway,
+    token: &str,
+    line: &str,
+    body: &Value,
+    expected: u16,
+) -> Value {
     let (method, path) = line.split_once(' ').unwrap();
     let mut request = Signed::post(
         "",

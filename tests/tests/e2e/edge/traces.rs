@@ -265,3 +265,29 @@ async fn a_silent_collector_is_reported_and_does_not_prevent_shutdown() {
             .success()
     );
 }
+
+#[tokio::test]
+async fn the_separate_worker_program_continues_the_trace() {
+    let (site, collector) = (
+        Site::new(&[LISTEN]).await,
+        MockServer::with_status(200).await.unwrap(),
+    );
+    let gateway = serve(&site, collector.address, "").await;
+    let config = format!(
+        "queue = {{ url = 'http://{}/000000000000/events.fifo', access_key = 'worker', secret = 'env:ACCESS' }}\n\
+         admin.listen = '127.0.0.1:0'\ndestinations.app = {{ url = '{}', allow_private = true }}\nroutes = [{{ to = ['app'] }}]",
+        gateway.queue.unwrap(),
+        site.url()
+    );
+    write(&site, "worker.toml", &config);
+    let endpoint = format!("http://{}", collector.address);
+    let mut variables = crate::payloads::site::ENVIRONMENT.to_vec();
+    variables.push(("OTEL_EXPORTER_OTLP_ENDPOINT", &endpoint));
+    let worker = Worker::start(site.path(), &variables).await.unwrap();
+    let trace = send(&gateway).await;
+    assert_contains(&forwarded(&site).await, &trace);
+    assert!(worker.terminate().await.unwrap().success());
+    let spans = finish(gateway, &collector).await;
+    assert_trace(&spans, &trace, "accept attempt authenticate delivery read");
+    assert_eq!(spans[1]["service.name"], "hookgate-worker");
+}
