@@ -14,6 +14,7 @@ pub mod api;
 pub mod api_tenant;
 mod aws;
 pub mod aws_environment;
+mod certificates;
 mod fetch;
 mod file;
 mod limits;
@@ -37,6 +38,7 @@ mod store;
 #[cfg(test)]
 mod tests;
 pub mod tls;
+mod tls_sections;
 mod validate;
 mod worker;
 

@@ -1,34 +1,17 @@
-//! The `[server.acme]` section and its validation.
+//! Validates `[server.acme]`.
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use rustls::pki_types::DnsName;
-use serde::Deserialize;
 
 use super::problem::{KeyPath, Problem, Problems};
 use super::secret::Environment;
 use super::settings::{BackendSettings, Settings};
+use super::tls_sections::Acme;
 use crate::tls::acme::AcmeSettings;
 
 const LETS_ENCRYPT: &str = "https://acme-v02.api.letsencrypt.org/directory";
-
-/// [Automatic certificates](../guides/tls.md#automatic-certificates) for a gateway on one machine. By adding this section, you
-/// accept the certificate authority's terms of service.
-#[derive(Debug, Default, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct Acme {
-    /// The certificate's DNS names. Port 443 of each must reach `server.listen`. Required.
-    pub domains: Vec<String>,
-    /// The contact address with which the account is created. Default: none.
-    pub email: Option<String>,
-    /// The URL of the ACME server's directory. Default: that of Let's Encrypt.
-    pub directory_url: Option<String>,
-    /// A PEM file with the certificate authorities that verify the ACME server. Default: the system's.
-    pub certificate_authorities: Option<PathBuf>,
-    /// The directory for the account and the certificate. Default: `acme` in the embedded database's directory, or `"data/acme"`.
-    pub path: Option<PathBuf>,
-}
 
 fn section() -> KeyPath {
     KeyPath::new(&["server", "acme"])

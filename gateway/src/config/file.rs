@@ -11,15 +11,13 @@ use hookgate_plugin_host::crypto::KeyForm;
 use serde::Deserialize;
 use units::{Rate, Size, Time, Ttl};
 
-use super::acme::Acme;
 use super::api::Api;
 use super::aws::Aws;
 use super::limits::Limits;
 use super::queue::Queue;
 use super::secret::{SecretRef, SecretRefs};
-use super::senders::ClientCertificate;
 use super::store::Store;
-use super::tls::Certificate;
+use super::tls_sections::{Acme, Certificate, ClientCertificate};
 use crate::delivery::Ordering;
 use crate::sender::ForwardedHeader;
 use crate::tenants::{

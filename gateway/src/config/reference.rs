@@ -13,9 +13,7 @@ const SOURCE: &str = concat!(
     include_str!("limits.rs"),
     include_str!("api.rs"),
     include_str!("sso.rs"),
-    include_str!("tls.rs"),
-    include_str!("acme.rs"),
-    include_str!("senders.rs")
+    include_str!("tls_sections.rs")
 );
 
 const INTRO: &str = "\

@@ -4,25 +4,15 @@ use std::path::Path;
 use std::sync::Arc;
 
 use ipnet::IpNet;
-use serde::Deserialize;
 
 use super::file::{Server, Source};
 use super::problem::{KeyPath, Problem, Problems};
 use super::secret::{Environment, SecretRef, SecretValue};
 use super::tls::{is_pem, reference};
+use super::tls_sections::ClientCertificate;
 use crate::sender::{AddressRanges, TrustedProxies};
 use crate::tenants::SenderRules;
 use crate::tls::ClientCertificateRule;
-
-/// Requires a [client certificate](../guides/tls.md#client-certificates) in addition to the plugin's check. Other senders get 403.
-#[derive(Debug, Clone, Default, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct ClientCertificate {
-    /// The certificate authorities in PEM format: a file path, a secret reference or the text itself. Required.
-    pub authority: String,
-    /// The allowed names. One must be a DNS name or URI of the certificate, or its common name if it has neither. Required.
-    pub names: Vec<String>,
-}
 
 fn ranges(texts: &[String], at: &KeyPath, problems: &mut Problems) -> Vec<IpNet> {
     let parsed: Result<_, _> = texts

@@ -1,25 +1,11 @@
-//! Validates and loads the certificates of all listeners.
+//! Validates the locations of the certificates of all listeners.
 
 use std::path::Path;
 
-use rustls::pki_types::CertificateDer;
-use serde::Deserialize;
-
-use super::aws_environment::AwsEnvironment;
+use super::Config;
 use super::problem::{KeyPath, Problem, Problems};
-use super::secret::{Environment, SecretRef};
-use super::{Config, LoadedConfig, Settings};
-use crate::tls::{CertificateError, CertificateFiles, ServerCertificate};
-
-/// A further [certificate](../guides/tls.md), which a client gets if it asks for one of the certificate's DNS names (SNI).
-#[derive(Debug, Default, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct Certificate {
-    /// As `server.tls_certificate`. Required.
-    pub certificate: Option<String>,
-    /// As `server.tls_key`. Required.
-    pub key: Option<String>,
-}
+use super::secret::SecretRef;
+use crate::tls::CertificateFiles;
 
 /// A listener that can use TLS.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -42,7 +28,7 @@ pub struct CertificateSettings {
     /// The locations of the certificate and its key.
     pub files: CertificateFiles,
     /// The configuration keys of the certificate and of its key.
-    at: [KeyPath; 2],
+    pub(super) at: [KeyPath; 2],
 }
 
 /// Returns whether a value is PEM text rather than its location.
@@ -127,75 +113,4 @@ pub(super) fn certificates(
         ));
     }
     all
-}
-
-impl Settings {
-    /// Reads the default certificate of a listener, which a command trusts when it connects to that listener.
-    pub fn own_certificate(
-        &self,
-        listener: TlsListener,
-    ) -> Result<Option<CertificateDer<'static>>, CertificateError> {
-        let configured = self
-            .certificates
-            .iter()
-            .find(|own| own.listener == listener)
-            .map(|own| own.files.clone());
-        let automatic = || {
-            Some(
-                self.acme
-                    .as_ref()
-                    .filter(|_| listener == TlsListener::Ingress)?
-                    .files(),
-            )
-        };
-        let Some(files) = configured.or_else(automatic) else {
-            return Ok(None);
-        };
-        Ok(files
-            .chain(&AwsEnvironment::secrets_of(self, [&files.certificate]))?
-            .into_iter()
-            .next())
-    }
-}
-
-impl LoadedConfig {
-    /// Loads the certificates, and returns the usable ones by name. `now` is in seconds since the Unix epoch.
-    pub fn certificates(
-        &self,
-        environment: &impl Environment,
-        now: u64,
-    ) -> (Vec<(String, ServerCertificate)>, Problems) {
-        let (mut all, mut problems) = (Vec::new(), self.problems.none());
-        for CertificateSettings {
-            name,
-            files,
-            at,
-            listener,
-        } in &self.settings.certificates
-        {
-            match files.load(environment) {
-                Ok(loaded) => {
-                    if let Some(what) = loaded.warning(now) {
-                        problems.add(
-                            Problem::warning(at[0].clone(), what)
-                                .hint("replace it; a running gateway needs no restart"),
-                        );
-                    }
-                    if *listener == TlsListener::Ingress
-                        && !all.is_empty()
-                        && loaded.names.is_empty()
-                    {
-                        problems.add(Problem::warning(at[0].clone(), "the certificate has no DNS name among its subject alternative names, so it is never chosen"));
-                    }
-                    all.push((name.clone(), loaded));
-                }
-                Err(error) => problems.add(Problem::error(
-                    at[usize::from(error.is_of_key)].clone(),
-                    error.to_string(),
-                )),
-            }
-        }
-        problems.add_all(super::acme::problems(&self.settings, environment, now));
-        (all, self.located(problems))
-    }
 }

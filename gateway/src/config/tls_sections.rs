@@ -1,0 +1,42 @@
+//! Defines the sections for further certificates, automatic certificates and client certificates.
+
+use std::path::PathBuf;
+
+use serde::Deserialize;
+
+/// A further [certificate](../guides/tls.md), which a client gets if it asks for one of the certificate's DNS names (SNI).
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct Certificate {
+    /// As `server.tls_certificate`. Required.
+    pub certificate: Option<String>,
+    /// As `server.tls_key`. Required.
+    pub key: Option<String>,
+}
+
+/// [Automatic certificates](../guides/tls.md#automatic-certificates) for a gateway on one machine. By adding this section, you
+/// accept the certificate authority's terms of service.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct Acme {
+    /// The certificate's DNS names. Port 443 of each must reach `server.listen`. Required.
+    pub domains: Vec<String>,
+    /// The contact address with which the account is created. Default: none.
+    pub email: Option<String>,
+    /// The URL of the ACME server's directory. Default: that of Let's Encrypt.
+    pub directory_url: Option<String>,
+    /// A PEM file with the certificate authorities that verify the ACME server. Default: the system's.
+    pub certificate_authorities: Option<PathBuf>,
+    /// The directory for the account and the certificate. Default: `acme` in the embedded database's directory, or `"data/acme"`.
+    pub path: Option<PathBuf>,
+}
+
+/// Requires a [client certificate](../guides/tls.md#client-certificates) in addition to the plugin's check. Other senders get 403.
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct ClientCertificate {
+    /// The certificate authorities in PEM format: a file path, a secret reference or the text itself. Required.
+    pub authority: String,
+    /// The allowed names. One must be a DNS name or URI of the certificate, or its common name if it has neither. Required.
+    pub names: Vec<String>,
+}
