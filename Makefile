@@ -130,7 +130,7 @@ deny: setup ## Check the licences, bans and sources of all dependencies
 semver: setup ## Check that the library crates keep the public API of the latest release
 	@$(CACHED) scripts/semver.sh
 
-infra-check: ## Check infra/: format, validate, terraform test, policies, tables, names, manifests (needs terraform)
+infra-check: ## Check infra/: format, validate, terraform test, policies, tables, names, alerts, manifests (needs terraform)
 	@infra/tests/setup.sh
 	@infra/tests/check.sh
 

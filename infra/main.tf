@@ -48,8 +48,8 @@ locals {
   secret_names   = merge(var.secrets, local.uses_redis ? { (local.redis_password) = "The password of the claim store (ElastiCache's auth token)" } : {})
   secret_arns    = merge(var.secret_arns, module.secrets.arns)
 
-  # The gateway receives only the secrets that its configuration refers to.
-  needed  = module.configuration.needed_variables
+  # The gateway receives only the secrets that its configuration and `tracing` refer to.
+  needed  = distinct(concat(module.configuration.needed_variables, var.tracing.secrets))
   missing = [for name in local.needed : name if !contains(concat(keys(local.secret_names), keys(var.secret_arns), keys(local.history_secret_arns)), name)]
 
   # The task execution role lists each secret by ARN. The ARNs of new secrets are unknown at plan time, but their length
@@ -173,7 +173,7 @@ module "configuration" {
   region                        = local.region
   tls                           = var.tls
   drain_delay_seconds           = var.drain_delay_seconds
-  server                        = var.server
+  server                        = local.server
   plugins                       = var.plugins
   sqs                           = var.sqs
   pressure                      = var.pressure
@@ -215,6 +215,7 @@ module "service" {
   task_subnet_ids            = var.task_subnet_ids
   load_balancer              = var.load_balancer
   internal                   = var.internal
+  preserve_client_ip         = local.preserve_client_ip
   provider_cidrs             = var.provider_cidrs
   egress_cidrs               = var.egress_cidrs
   egress_prefix_lists        = setsubtract(var.egress_prefix_lists, local.uses_redis && !local.api_has_worker ? ["dynamodb"] : [])
@@ -241,6 +242,7 @@ module "service" {
   history                    = local.history
   payloads                   = local.payloads
   api                        = local.api_service
+  environment                = var.tracing.environment
   drain_delay_seconds        = var.drain_delay_seconds
   stop_timeout_seconds       = var.stop_timeout_seconds
   drop_invalid_headers       = coalesce(var.drop_invalid_headers, !local.reads_invalid_headers)
@@ -271,6 +273,7 @@ module "observability" {
   target_group_suffix  = module.service.target_group_suffix
   cluster_name         = module.service.cluster_name
   service_name         = module.service.service_name
+  worker               = var.worker == null ? null : { service_name = module.worker[0].service_name, destinations = module.worker[0].destination_names }
   alarm_actions        = var.alarm_actions
   thresholds           = var.thresholds
   tags                 = var.tags
@@ -311,6 +314,8 @@ module "worker" {
   api_configuration    = local.api_worker_configuration
   relay                = var.worker.relay
   routes               = var.worker.routes
+  environment          = var.tracing.environment
+  environment_secrets  = var.tracing.secrets
   secret_arns          = merge(local.secret_arns, local.history_secret_arns)
   secret_key_arns      = var.secret_key_arns
   queue                = var.worker.queue
@@ -357,6 +362,21 @@ resource "terraform_data" "rules" {
     precondition {
       condition     = local.secret_policy_bytes.worker <= 10240 - 600
       error_message = "The worker's ${length(local.needed_by_worker)} secrets are too many: their ARNs need ${local.secret_policy_bytes.worker} bytes, and a role's whole policy is limited to 10240 bytes.\nhint: use shorter names, or run two workers with separate queues."
+    }
+
+    precondition {
+      condition     = !local.terminates_tls || var.server.trusted_proxies != null || length(var.load_balancer_subnet_ids) <= local.max_subnets
+      error_message = "The module looks up the addresses of only ${local.max_subnets} subnets of the load balancer.\nhint: set server.trusted_proxies to the CIDR blocks of all its subnets."
+    }
+
+    precondition {
+      condition     = !local.has_allow_from || (local.terminates_tls ? length(local.trusted_proxies) > 0 : local.preserve_client_ip == true)
+      error_message = "A source has `allow_from`, but the gateways would see only the load balancer's address.\nhint: omit ${local.terminates_tls ? "server.trusted_proxies" : "preserve_client_ip"}."
+    }
+
+    precondition {
+      condition     = !local.terminates_tls || alltrue([for source in local.all_sources : source.client_certificate == null])
+      error_message = "A source has `client_certificate`, but an application load balancer terminates TLS, so the gateways would see no certificate.\nhint: use load_balancer = \"network\"."
     }
 
     precondition {

@@ -80,6 +80,8 @@ variable "tenants" {
     keep_signature     = optional(bool)
     store_bodies       = optional(bool)
     search             = optional(list(string))
+    allow_from         = optional(list(string))
+    client_certificate = optional(object({ authority = string, names = list(string) }))
   })))
 }
 
@@ -263,6 +265,12 @@ variable "drop_invalid_headers" {
   default     = null
 }
 
+variable "preserve_client_ip" {
+  description = "Whether a network load balancer shows the gateways the sender's address instead of its own (see docs/operations/aws.md). Default: true if a source in `tenants` has `allow_from`. Otherwise the target group keeps its setting, which is initially off."
+  type        = bool
+  default     = null
+}
+
 variable "internal" {
   description = "Whether the load balancer has only private addresses."
   type        = bool
@@ -372,7 +380,7 @@ variable "log_retention_days" {
 }
 
 variable "server" {
-  description = "Limits for the `[server]` section (see docs/reference/configuration.md)."
+  description = "Limits and trusted proxies for the `[server]` section (see docs/reference/configuration.md). With an application load balancer, `trusted_proxies` defaults to its subnets. Set it to `[]` for an image that does not know this key."
   type = object({
     max_body                    = optional(string)
     max_header_bytes            = optional(string)
@@ -385,6 +393,8 @@ variable "server" {
     max_connections_per_address = optional(number)
     max_requests                = optional(number)
     memory_budget               = optional(string)
+    trusted_proxies             = optional(list(string))
+    forwarded_header            = optional(string)
   })
   default = {}
 }
@@ -417,6 +427,32 @@ variable "pressure" {
     low_water  = optional(number)
   })
   default = {}
+}
+
+variable "tracing" {
+  description = "OpenTelemetry settings of the gateways and workers (see docs/operations/aws.md). `environment` sets `OTEL_*` variables, and `secrets` names further ones from `secrets` or `secret_arns`. `egress` allows connections to a collector that `egress_cidrs` does not cover. Default: no traces."
+  type = object({
+    environment = optional(map(string), {})
+    secrets     = optional(list(string), [])
+    egress      = optional(list(object({ port = optional(number, 4318), cidrs = optional(list(string), []), security_group_id = optional(string) })), [])
+  })
+  default  = {}
+  nullable = false
+
+  validation {
+    condition     = alltrue([for name in concat(keys(var.tracing.environment), var.tracing.secrets) : startswith(name, "OTEL_")])
+    error_message = "The names in tracing.environment and tracing.secrets must start with OTEL_.\nhint: name each secret after its variable, as in OTEL_EXPORTER_OTLP_HEADERS."
+  }
+
+  validation {
+    condition     = !anytrue([for name in keys(var.tracing.environment) : endswith(name, "_HEADERS") || contains(var.tracing.secrets, name)])
+    error_message = "tracing.environment contains headers or a secret, which every reader of the task definition could see.\nhint: add the variable to `secrets` or `secret_arns`, and name it only in tracing.secrets."
+  }
+
+  validation {
+    condition     = alltrue([for to in var.tracing.egress : (length(to.cidrs) == 0) != (to.security_group_id == null)])
+    error_message = "Each entry of tracing.egress needs exactly one target.\nhint: set either `cidrs` or `security_group_id`."
+  }
 }
 
 variable "alarm_actions" {

@@ -296,3 +296,31 @@ run "keep_signature_is_written_only_for_sources_that_set_it" {
     error_message = output.toml
   }
 }
+
+run "an_empty_allow_from_is_rejected" {
+  command = plan
+
+  module {
+    source = "./modules/configuration"
+  }
+
+  variables {
+    tenants = { acme = { github = { plugin = "github", allow_from = [] } } }
+  }
+
+  expect_failures = [var.tenants]
+}
+
+run "a_malformed_allow_from_is_rejected" {
+  command = plan
+
+  module {
+    source = "./modules/configuration"
+  }
+
+  variables {
+    tenants = { acme = { github = { plugin = "github", allow_from = ["github.com"] } } }
+  }
+
+  expect_failures = [var.tenants]
+}

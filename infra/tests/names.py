@@ -9,6 +9,8 @@ import re
 import sys
 from pathlib import Path
 
+import query_names
+
 root = Path(__file__).resolve().parent.parent.parent
 problems = []
 
@@ -24,8 +26,11 @@ def same(what, mine, theirs, hint):
 
 # Metrics, as docs/reference/metrics.md has them, which is made of the code. Counters end in `_total` in the listener's text.
 metrics = {}
+histograms = set()
 for name, kind, labels in re.findall(r"^\| `(hookgate_\w+)` \| (\w+) \| ([^|]*) \|", text("docs/reference/metrics.md"), re.M):
     metrics[name + ("_total" if kind == "counter" else "")] = set(re.findall(r"`(\w+)`", labels))
+    if kind == "histogram":
+        histograms.add(name)
 if len(metrics) < 20:
     sys.exit("docs/reference/metrics.md has no table that can be read\nhint: compare this script with it")
 # A metric with labels is told only once it has a series, and so can be missed when that page is made.
@@ -43,7 +48,7 @@ labels_of = {
 }
 worker_metrics = {}
 for file in ["consumer/src/telemetry.rs", "consumer/src/telemetry/backlog.rs", "crates/history/src/recorder/metrics.rs"]:
-    types = dict(re.findall(r"^    (?:pub\(\w+\) )?(\w+): ((?:Family<.*>|Counter|Gauge)),$", text(file), re.M))
+    types = dict(re.findall(r"^    (?:pub\(\w+\) )?(\w+): ((?:Family<.*>|Counter|Gauge|Histogram)),$", text(file), re.M))
     registered = re.findall(
         r'(?:to|registry)\.register(?:_with_unit)?\(\s*"(\w+)",\s*"[^"]*",\s*(?:Unit::(\w+),\s*)?(?:self|all)\.(\w+)(?:\.clone\(\))?,?\s*\)', text(file)
     )
@@ -52,6 +57,10 @@ for file in ["consumer/src/telemetry.rs", "consumer/src/telemetry/backlog.rs", "
     for name, unit, field in registered:
         name = "_".join(filter(None, [prefix, name, unit.lower()])) + ("_total" if "Counter" in types[field] else "")
         worker_metrics[name] = next((labels for of, labels in labels_of.items() if of in types[field]), set())
+        if "Histogram" in types[field]:
+            histograms.add(name)
+# Both programs register the metrics of crates/trace, each under its own prefix.
+worker_metrics |= {name.replace("hookgate", prefix, 1): labels for name, labels in metrics.items() if name.startswith("hookgate_trace_")}
 
 used = set()
 for file in (root / "infra").rglob("*.tf"):
@@ -95,6 +104,10 @@ kept_of_worker = kept_by("worker", worker_metrics)
 worker_alarms = text("infra/modules/worker/alarms.tf")
 observed_of_worker = set(re.findall(r'"(hookgate_\w+)"', worker_alarms))
 same("the worker's alarms", observed_of_worker, kept_of_worker, "its collector.tf, so it would never come to CloudWatch")
+worker_dashboard = text("infra/modules/observability/dashboard_worker.tf")
+same("the worker's dashboard", set(re.findall(r'"(hookgate_\w+)"', worker_dashboard)), kept_of_worker, "its collector.tf")
+worker_outcomes = set(re.findall(r"`(\w+)`", re.search(r"Counts an event by outcome: (.*)", worker_telemetry)[1]))
+same("dashboard_worker.tf", set(re.findall(r'"(\w+)"', re.search(r"worker_outcomes = (.*)", worker_dashboard)[1])), worker_outcomes, "consumer/src/telemetry.rs")
 # What an alarm asks for by a label is kept by it: `merge(local.service, { LABEL = … })`.
 for name, label in re.findall(r'"(hookgate_worker_\w+)", "\w+", merge\(local\.service, \{ (\w+) = ', worker_alarms):
     if label not in worker_metrics.get(name, set()):
@@ -113,6 +126,10 @@ same(
     names,
     "gateway/src/telemetry/labels.rs",
 )
+
+# The Grafana dashboard and the Prometheus alerts.
+results = set(re.findall(r'"([a-z-]+)"', re.search(r"const RESULTS.*?= \[(.*?)\]", worker_telemetry, re.S)[1]))
+problems += query_names.problems(metrics | worker_metrics, histograms, {"outcome": names | worker_outcomes, "step": names, "result": results})
 
 # Keys of the configuration.
 reference = {}
@@ -259,6 +276,7 @@ explained = set(re.findall(r"^### `([a-z0-9-]+)`", text("docs/operations/alarms.
 if not alarms or alarms != explained:
     problems.append(f"docs/operations/alarms.md explains other alarms than there are: {sorted(alarms ^ explained)}")
 
+problems = list(dict.fromkeys(problems))
 for problem in problems:
     print(problem, file=sys.stderr)
 if problems:

@@ -36,20 +36,34 @@ def terraform(*arguments, fails=False):
     return ran.stdout
 
 
+def create_subnet(cidr):
+    aws = [Path(os.environ.get("CARGO_TARGET_DIR", "target")) / "venv/bin/aws", "--endpoint-url", endpoint, "--region", "eu-central-1", "--output", "text"]
+    vpc = subprocess.check_output([*aws, "ec2", "describe-vpcs", "--query", "Vpcs[0].VpcId"], text=True).strip()
+    return subprocess.check_output([*aws, "ec2", "create-subnet", "--vpc-id", vpc, "--cidr-block", cidr, "--query", "Subnet.SubnetId"], text=True).strip()
+
+
+# The module looks up the load balancer's subnets, so the IDs in the files of 0.1.0 are replaced with IDs that exist.
+PUBLIC_CIDRS = ["172.31.100.0/24", "172.31.101.0/24"]
+OLD_SUBNETS = json.loads(re.search(r"public_subnet_ids *= (.*)", (RELEASE / "complete/terraform.tfvars").read_text())[1])
+SUBNETS = dict(zip(OLD_SUBNETS, map(create_subnet, PUBLIC_CIDRS)))
+
+
 class Plan:
     """Of an example, with more arguments to its module, or with the main.tf or the state that it had in 0.1.0."""
 
-    def __init__(self, example, *options, arguments="", old_main=False, old_state=False, fails=False):
+    def __init__(self, example, *options, arguments="", resources="", old_main=False, old_state=False, fails=False):
         shutil.rmtree(work, ignore_errors=True)
         work.mkdir()
         source = INFRA / "examples" / example
         for file in [source / "variables.tf", source / "versions.tf", *([] if old_main else [source / "outputs.tf"]), RELEASE / example / "terraform.tfvars"]:
             shutil.copy(file, work)
         main = ((RELEASE / example if old_main else source) / "main.tf").read_text()
-        (work / "main.tf").write_text(main.replace('"../.."', f'"{INFRA}"'))
+        (work / "main.tf").write_text(main.replace('"../.."', f'"{INFRA}"') + resources)
         (work / "override.tf").write_text(f'module "hookgate" {{\n{arguments}\n}}\n')
         if old_state:
             (work / "terraform.tfstate").write_bytes(gzip.decompress((RELEASE / example / "state.json.gz").read_bytes()))
+        for file in work.glob("terraform.tf*"):
+            file.write_text(re.sub("|".join(SUBNETS), lambda old: SUBNETS[old[0]], file.read_text()))
         terraform("get")
         # What the states stand for is not at this stand-in.
         said = terraform("plan", "-json", "-refresh=false", "-out=plan", *options, fails=fails)
@@ -114,6 +128,22 @@ assert plan.deleted() == [], plan.deleted()
 lifecycle = plan.change("module.hookgate.module.bucket[0].aws_s3_bucket_lifecycle_configuration.this")
 assert lifecycle["after"]["rule"] == lifecycle["before"]["rule"], lifecycle
 print("the complete example as 0.1.0 had it keeps everything, and is warned of its high_water")
+
+assert ",".join(PUBLIC_CIDRS) in re.sub(r'[\\"]', "", plan.change(f"{SERVICE}.aws_ecs_task_definition.this")["after"]["container_definitions"])
+print("gateways trust the subnets of an application load balancer")
+
+ALLOW_FROM = 'tenants = { acme = { github = { plugin = "github", allow_from = ["192.0.2.0/24"] } } }'
+plan = Plan("minimal", old_state=True, arguments=ALLOW_FROM)
+assert plan.deleted() == [] and plan.change(TARGET_GROUP)["after"]["preserve_client_ip"] == "true", plan.deleted()
+print("allow_from makes an existing network load balancer preserve the sender's address, without a replacement")
+
+Plan("complete", resources='resource "terraform_data" "network" {}\n', arguments=ALLOW_FROM + """
+    tenant_limits            = {}
+    separate_queues          = {}
+    load_balancer_subnet_ids = split("-", terraform_data.network.id)
+    tracing                  = { egress = [{ security_group_id = terraform_data.network.id }] }
+""").says()
+print("a first plan needs neither the subnets' IDs, nor their number, nor the security group of the traces' collector")
 
 # TLS between load balancer and gateways is another protocol, which a target group cannot change.
 plan = Plan("complete", old_state=True, arguments='tls = { certificate = "GITEA_SECRET", key = "GITEA_SECRET" }')

@@ -547,3 +547,18 @@ run "gateways_reach_the_history_and_export_its_metrics" {
     error_message = local.collector_config
   }
 }
+
+run "further_variables_reach_the_container" {
+  module {
+    source = "./modules/service"
+  }
+
+  variables {
+    environment = { OTEL_TRACES_SAMPLER = "always_on" }
+  }
+
+  assert {
+    condition     = contains(jsondecode(aws_ecs_task_definition.this.container_definitions)[0].environment, { name = "OTEL_TRACES_SAMPLER", value = "always_on" })
+    error_message = "The variable is missing."
+  }
+}

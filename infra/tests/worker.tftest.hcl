@@ -794,3 +794,18 @@ run "execute_command_gets_its_channels_and_a_root_that_its_agent_can_write" {
     error_message = aws_ecs_task_definition.this.container_definitions
   }
 }
+
+run "further_variables_reach_the_container" {
+  module {
+    source = "./modules/worker"
+  }
+
+  variables {
+    environment = { OTEL_TRACES_SAMPLER = "always_on" }
+  }
+
+  assert {
+    condition     = contains(jsondecode(aws_ecs_task_definition.this.container_definitions)[0].environment, { name = "OTEL_TRACES_SAMPLER", value = "always_on" })
+    error_message = "The variable is missing."
+  }
+}

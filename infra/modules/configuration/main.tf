@@ -62,10 +62,12 @@ locals {
   sources = merge([
     for tenant, sources in var.tenants : {
       for name, source in sources : "tenants.${tenant}.sources.${name}" => concat(
-        [for key, value in source : "${key} = ${jsonencode(value)}" if value != null && !contains(["secrets", "key_forms", "options"], key)],
+        [for key, value in source : "${key} = ${jsonencode(value)}" if value != null && !contains(["secrets", "key_forms", "options", "client_certificate"], key)],
         [for key, names in source.secrets : "secrets.${key} = ${jsonencode([for name in names : strcontains(name, ":") ? name : "env:${name}"])}"],
         [for key, form in source.key_forms : "key_forms.${key} = ${jsonencode(form)}"],
         [for key, value in source.options : "options.${key} = ${jsonencode(value)}"],
+        [for client in source.client_certificate[*] : "client_certificate.authority = ${jsonencode(can(regex(":|-----BEGIN", client.authority)) ? client.authority : "env:${client.authority}")}"],
+        [for client in source.client_certificate[*] : "client_certificate.names = ${jsonencode(client.names)}"],
       )
     }
   ]...)
@@ -101,7 +103,14 @@ locals {
   most_source_bytes = 61440
 
   # All secret names: environment variables, and references (which contain a colon).
-  secrets = flatten([for sources in values(var.tenants) : [for source in values(sources) : values(source.secrets)]])
+  secrets = flatten([
+    for sources in values(var.tenants) : [
+      for source in values(sources) : [
+        values(source.secrets),
+        [for client in source.client_certificate[*] : client.authority if !strcontains(client.authority, "-----BEGIN")],
+      ]
+    ]
+  ])
 
   # The environment variables that the sources, TLS, Redis, the history and the management API need.
   needed = distinct(concat(

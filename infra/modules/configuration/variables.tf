@@ -1,5 +1,5 @@
 variable "tenants" {
-  description = "Webhook sources, keyed by tenant name and then source name. The attributes are the keys of `[tenants.TENANT.sources.SOURCE]` in docs/reference/configuration.md, except that `secrets` lists environment variables without `env:` and cannot refer to files."
+  description = "Webhook sources, keyed by tenant name and then source name. The attributes are the keys of `[tenants.TENANT.sources.SOURCE]` in docs/reference/configuration.md, except that `secrets` and `client_certificate.authority` name environment variables without `env:` and cannot refer to files."
   type = map(map(object({
     plugin             = string
     secrets            = optional(map(list(string)), {})
@@ -27,6 +27,8 @@ variable "tenants" {
     keep_signature     = optional(bool)
     store_bodies       = optional(bool)
     search             = optional(list(string))
+    allow_from         = optional(list(string))
+    client_certificate = optional(object({ authority = string, names = list(string) }))
   })))
 
   validation {
@@ -68,6 +70,17 @@ variable "tenants" {
       ]
     ]))
     error_message = "A source has an invalid `max_body`.\nhint: use a size above 0 with a unit, up to \"32MiB\"."
+  }
+
+  validation {
+    condition = alltrue(flatten([
+      for sources in values(var.tenants) : [
+        for source in values(sources) :
+        [length(source.allow_from) > 0, [for entry in source.allow_from : can(cidrhost(strcontains(entry, "/") ? entry : "${entry}/32", 0))]]
+        if source.allow_from != null
+      ]
+    ]))
+    error_message = "A source's `allow_from` is empty or has an invalid entry.\nhint: list IP addresses or CIDR blocks, as in [\"192.0.2.0/24\"], or omit it to allow every sender."
   }
 }
 
@@ -212,7 +225,7 @@ variable "drain_delay_seconds" {
 }
 
 variable "server" {
-  description = "Limits for the `[server]` section (see docs/reference/configuration.md)."
+  description = "Limits and trusted proxies for the `[server]` section (see docs/reference/configuration.md)."
   type = object({
     max_body                    = optional(string)
     max_header_bytes            = optional(string)
@@ -225,8 +238,20 @@ variable "server" {
     max_connections_per_address = optional(number)
     max_requests                = optional(number)
     memory_budget               = optional(string)
+    trusted_proxies             = optional(list(string))
+    forwarded_header            = optional(string)
   })
   default = {}
+
+  validation {
+    condition     = var.server.trusted_proxies == null ? true : alltrue([for entry in var.server.trusted_proxies : can(cidrhost(strcontains(entry, "/") ? entry : "${entry}/32", 0))])
+    error_message = "server.trusted_proxies has an invalid entry.\nhint: list IP addresses or CIDR blocks, as in [\"10.0.0.0/24\"]."
+  }
+
+  validation {
+    condition     = contains(["x-forwarded-for", "forwarded"], coalesce(var.server.forwarded_header, "forwarded"))
+    error_message = "Unknown server.forwarded_header.\nhint: use \"x-forwarded-for\" or \"forwarded\"."
+  }
 }
 
 variable "plugins" {

@@ -1,4 +1,4 @@
-# A single dashboard that shows incoming deliveries, their outcomes and the queue backlog.
+# A single dashboard that shows incoming deliveries, their outcomes, the queue backlog and the worker.
 
 locals {
   region = one(try(data.aws_region.this[*].region, data.aws_region.this[*].name)) # AWS provider 6 has `region`, 5 has `name`.
@@ -102,7 +102,7 @@ resource "aws_cloudwatch_dashboard" "this" {
 
   dashboard_body = jsonencode({
     widgets = [
-      for place, widget in concat(local.widgets, [for widget in local.payload_widgets : widget if var.has_payloads]) : {
+      for place, widget in concat(local.widgets, [for widget in local.payload_widgets : widget if var.has_payloads], local.worker_widgets) : {
         type   = "metric"
         x      = 12 * (place % 2)
         y      = 6 * floor(place / 2)

@@ -91,6 +91,12 @@ variable "metrics_namespace" {
   default     = "Hookgate"
 }
 
+variable "worker" {
+  description = "The outputs `service_name` and `destination_names` of modules/worker, for the dashboard. Default: the dashboard shows no worker."
+  type        = object({ service_name = string, destinations = list(string) })
+  default     = null
+}
+
 variable "alarm_actions" {
   description = "ARNs of the SNS topics that alarms notify. With an empty list, alarms are only visible in CloudWatch."
   type        = list(string)

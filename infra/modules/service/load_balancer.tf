@@ -53,6 +53,7 @@ resource "aws_lb_target_group" "this" {
   port                 = var.port
   protocol             = local.is_application ? (var.gateway_tls ? "HTTPS" : "HTTP") : "TCP"
   deregistration_delay = local.deregistration_seconds
+  preserve_client_ip   = local.is_application ? null : var.preserve_client_ip
   tags                 = merge({ Name = var.name }, var.tags)
 
   health_check {

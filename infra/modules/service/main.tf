@@ -75,11 +75,14 @@ locals {
       { capabilities = { drop = var.execute_command ? [] : ["ALL"] } },
       var.execute_command ? { initProcessEnabled = true } : {},
     )
-    environment = [
-      # Nothing reads the digest. It forces new tasks when a setting changes that running gateways cannot reload.
-      local.in_s3 ? { name = "HOOKGATE_SECTIONS_DIGEST", value = var.configuration_object.sections_digest } : { name = "HOOKGATE_CONFIG", value = var.configuration },
-      { name = "RUST_LOG", value = var.log_filter },
-    ]
+    environment = concat(
+      [
+        # Nothing reads the digest. It forces new tasks when a setting changes that running gateways cannot reload.
+        local.in_s3 ? { name = "HOOKGATE_SECTIONS_DIGEST", value = var.configuration_object.sections_digest } : { name = "HOOKGATE_CONFIG", value = var.configuration },
+        { name = "RUST_LOG", value = var.log_filter },
+      ],
+      [for name, value in var.environment : { name = name, value = value }],
+    )
     secrets      = [for name, arn in var.secret_arns : { name = name, valueFrom = arn }]
     portMappings = [for port in concat([var.port, var.admin_port], var.api[*].port) : { containerPort = port, protocol = "tcp" }]
     healthCheck = {

@@ -35,6 +35,12 @@ variable "drop_invalid_headers" {
   default     = true
 }
 
+variable "preserve_client_ip" {
+  description = "Whether a network load balancer shows the gateways the sender's address instead of its own (see docs/operations/aws.md). Default: the target group keeps its setting, which is initially off."
+  type        = bool
+  default     = null
+}
+
 variable "internal" {
   description = "Whether the load balancer has only private addresses."
   type        = bool
@@ -278,6 +284,12 @@ variable "log_retention_days" {
   description = "How long logs are kept."
   type        = number
   default     = 365
+}
+
+variable "environment" {
+  description = "Further environment variables of the gateways, such as `OTEL_EXPORTER_OTLP_ENDPOINT`."
+  type        = map(string)
+  default     = {}
 }
 
 variable "log_filter" {

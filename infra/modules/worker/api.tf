@@ -28,11 +28,14 @@ locals {
     for api in var.api[*] : {
       image   = api.image
       command = ["--log-format", "json", "serve", "--role", "worker", "--config", local.worker_config_argument]
-      environment = [
-        # Nothing reads the digest. It forces new tasks when a setting changes that running workers cannot reload.
-        local.api_object == null ? { name = "HOOKGATE_CONFIG", value = var.api_configuration.toml } : { name = "HOOKGATE_SECTIONS_DIGEST", value = local.api_object.sections_digest },
-        { name = "HOOKGATE_LOG", value = var.log_filter },
-      ]
+      environment = concat(
+        [
+          # Nothing reads the digest. It forces new tasks when a setting changes that running workers cannot reload.
+          local.api_object == null ? { name = "HOOKGATE_CONFIG", value = var.api_configuration.toml } : { name = "HOOKGATE_SECTIONS_DIGEST", value = local.api_object.sections_digest },
+          { name = "HOOKGATE_LOG", value = var.log_filter },
+        ],
+        [for name, value in var.environment : { name = name, value = value }],
+      )
       # Without `--live`, the check would also fail while the queue is unreachable, which a restart would not fix.
       healthCheck = {
         command     = ["CMD", "/hookgate", "health", "--live", "--admin", local.sections.admin.listen]

@@ -1,9 +1,9 @@
 # A sidecar collector scrapes the worker's metrics every minute and writes the metrics listed below to a log group, from
 # which CloudWatch extracts them (embedded metric format).
 #
-# CloudWatch charges per series, so the collector keeps only the metrics that the alarms and the pages in
-# docs/operations use. Every task reports the totals of the shared parking table, so read those metrics as a maximum,
-# not a sum.
+# CloudWatch charges per series, so the collector keeps only the metrics that the alarms, the dashboard and the pages
+# in docs/operations use. Every task reports the totals of the shared parking table, so read those metrics as a maximum,
+# not a sum. Histograms are exported as a count and a sum, so CloudWatch has their mean but no percentiles.
 
 locals {
   # Exported metrics, grouped by the label that they keep in addition to `service`.
@@ -20,6 +20,7 @@ locals {
       "hookgate_worker_parking_failures_total",
       "hookgate_worker_receipts_lost_total",
       "hookgate_worker_in_flight",
+      "hookgate_worker_delivery_seconds",
       "hookgate_worker_backlog_enabled",
       "hookgate_worker_parked_keys",
       "hookgate_worker_parked_events",
@@ -72,6 +73,14 @@ locals {
     relay = local.relay_metrics
   }
 
+  histograms = ["hookgate_worker_delivery_seconds"]
+
+  series_of = {
+    for key, metrics in local.metrics_of : key => flatten([
+      for name in distinct(flatten(values(metrics))) : contains(local.histograms, name) ? ["${name}_bucket", "${name}_sum", "${name}_count"] : [name]
+    ])
+  }
+
   collector_configs = {
     for key, service in local.services : key => yamlencode({
       receivers = {
@@ -83,7 +92,7 @@ locals {
               static_configs  = [{ targets = ["127.0.0.1:${var.admin_port}"], labels = { service = service.name } }]
               metric_relabel_configs = [{
                 source_labels = ["__name__"]
-                regex         = join("|", distinct(flatten(values(local.metrics_of[key]))))
+                regex         = join("|", local.series_of[key])
                 action        = "keep"
               }]
             }]
@@ -91,7 +100,9 @@ locals {
         }
       }
       processors = {
-        batch = { timeout = "10s" }
+        # The exporter converts counters to deltas, but not histograms.
+        cumulativetodelta = { include = { match_type = "strict", metrics = local.histograms } }
+        batch             = { timeout = "10s" }
       }
       exporters = {
         awsemf = {
@@ -116,7 +127,7 @@ locals {
       service = {
         telemetry = { logs = { level = "warn" }, metrics = { level = "none" } }
         pipelines = {
-          metrics = { receivers = ["prometheus"], processors = ["batch"], exporters = ["awsemf"] }
+          metrics = { receivers = ["prometheus"], processors = ["cumulativetodelta", "batch"], exporters = ["awsemf"] }
         }
       }
     })

@@ -145,6 +145,7 @@ locals {
       [for name in local.databases_of[service] : local.database_secrets[name]],
       [for history in var.history[*] : keys(history.secret_arns) if service == "worker"],
       [for api in var.api[*] : api.encryption_keys if service == "worker"],
+      [for name in var.environment_secrets : name if service == "worker"],
     ]))
   }
   needed      = distinct(flatten(values(local.needed_by)))

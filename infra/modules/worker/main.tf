@@ -60,10 +60,13 @@ locals {
         { capabilities = { drop = var.execute_command ? [] : ["ALL"] } },
         var.execute_command ? { initProcessEnabled = true } : {},
       )
-      environment = [
-        { name = "WORKER_CONFIG", value = local.tomls[key] },
-        { name = "HOOKGATE_LOG", value = var.log_filter },
-      ]
+      environment = concat(
+        [
+          { name = "WORKER_CONFIG", value = local.tomls[key] },
+          { name = "HOOKGATE_LOG", value = var.log_filter },
+        ],
+        [for name, value in var.environment : { name = name, value = value } if key == "worker"],
+      )
       secrets = local.container_secrets[key]
       # Checks only that the process is alive. A restart would not fix an unreachable queue.
       healthCheck = {

@@ -23,6 +23,11 @@ output "service_name" {
   value       = aws_ecs_service.this.name
 }
 
+output "destination_names" {
+  description = "The destinations that the workers deliver to, without those of the management API's tenants."
+  value       = local.destinations_of.worker
+}
+
 output "security_group_id" {
   description = "The security group of the workers and the relay."
   value       = aws_security_group.worker.id

@@ -428,7 +428,7 @@ variable "secret_arns" {
 
   validation {
     condition     = length(setsubtract(local.needed, keys(var.secret_arns))) == 0
-    error_message = "Destinations, databases or the management API refer to undefined secrets: ${join(", ", setsubtract(local.needed, keys(var.secret_arns)))}.\nhint: add each one to `secret_arns`. In the root module, you can instead add it to `secrets` to create it."
+    error_message = "Destinations, databases, tracing or the management API refer to undefined secrets: ${join(", ", setsubtract(local.needed, keys(var.secret_arns)))}.\nhint: add each one to `secret_arns`. In the root module, you can instead add it to `secrets` to create it."
   }
 }
 
@@ -514,6 +514,18 @@ variable "log_retention_days" {
   description = "How long logs are kept."
   type        = number
   default     = 365
+}
+
+variable "environment" {
+  description = "Further environment variables of the workers, such as `OTEL_EXPORTER_OTLP_ENDPOINT`. The relay does not receive them."
+  type        = map(string)
+  default     = {}
+}
+
+variable "environment_secrets" {
+  description = "Names in `secret_arns` that the workers receive although their configuration does not refer to them, such as `OTEL_EXPORTER_OTLP_HEADERS`."
+  type        = list(string)
+  default     = []
 }
 
 variable "log_filter" {

@@ -12,6 +12,10 @@ mock_data "aws_region" {
   defaults = { name = "eu-central-1", region = "eu-central-1" }
 }
 
+mock_data "aws_subnet" {
+  defaults = { cidr_block = "10.0.0.0/24" }
+}
+
 mock_resource "aws_kms_key" {
   defaults = { arn = "arn:aws:kms:eu-central-1:123456789012:key/11111111-2222-3333-4444-555555555555" }
 }
