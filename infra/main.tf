@@ -273,7 +273,7 @@ module "observability" {
   target_group_suffix  = module.service.target_group_suffix
   cluster_name         = module.service.cluster_name
   service_name         = module.service.service_name
-  worker               = var.worker == null ? null : { service_name = module.worker[0].service_name, destinations = module.worker[0].destination_names }
+  worker_service       = var.worker == null ? null : { service_name = module.worker[0].service_name, destinations = module.worker[0].destination_names }
   alarm_actions        = var.alarm_actions
   thresholds           = var.thresholds
   tags                 = var.tags

@@ -225,7 +225,7 @@ run "the_dashboard_shows_the_worker" {
     target_group_suffix  = "targetgroup/hookgate/1"
     cluster_name         = "hookgate"
     service_name         = "hookgate"
-    worker               = { service_name = "hookgate-worker", destinations = ["shop"] }
+    worker_service       = { service_name = "hookgate-worker", destinations = ["shop"] }
   }
 
   assert {

@@ -4,13 +4,13 @@ locals {
   worker_outcomes = ["done", "retried", "backlogged", "drained", "parked", "followed", "dropped", "left"]
 
   # CloudWatch limits the number of metrics in a widget and in a dashboard.
-  destinations = [for position, name in flatten(var.worker[*].destinations) : name if position < 100]
+  destinations = [for position, name in flatten(var.worker_service[*].destinations) : name if position < 100]
 
   # With the management API, a worker need not have destinations of its own.
   worker_widgets = [for widget in local.all_worker_widgets : widget if length(widget.lines) > 0]
 
   all_worker_widgets = flatten([
-    for worker in var.worker[*] : [
+    for worker in var.worker_service[*] : [
       {
         title = "Worker: events per minute, by outcome"
         stat  = "Sum"

@@ -91,7 +91,7 @@ variable "metrics_namespace" {
   default     = "Hookgate"
 }
 
-variable "worker" {
+variable "worker_service" {
   description = "The outputs `service_name` and `destination_names` of modules/worker, for the dashboard. Default: the dashboard shows no worker."
   type        = object({ service_name = string, destinations = list(string) })
   default     = null
