@@ -85,6 +85,7 @@ bench: backends plugins ## Measure throughput, latency and tenant isolation (rel
 	@$(TARGET)/release/ladder isolation $(TARGET)/release/hookgate
 	@$(TARGET)/release/ladder drain $(TARGET)/release/hookgate 1000000
 	@$(TARGET)/release/ladder large $(TARGET)/release/hookgate
+	@$(TARGET)/release/ladder tracing $(TARGET)/release/hookgate
 	@$(TARGET)/release/ladder history-ingest $(TARGET)/release/hookgate
 	@$(TARGET)/release/ladder history-search $(TARGET)/release/hookgate 1000000
 	@$(TARGET)/release/ladder control $(TARGET)/release/hookgate 10000

@@ -151,8 +151,9 @@ def within(variable, field, of):
 
 
 sources = fields("tenants", variables)
-if sources != reference["tenants.TENANT.sources.SOURCE"]:
-    odd = sources ^ reference["tenants.TENANT.sources.SOURCE"]
+SOURCE = "tenants.TENANT.sources.SOURCE"
+source_tables = {section.removeprefix(f"{SOURCE}.") for section in reference if section.startswith(f"{SOURCE}.")}
+if odd := sources ^ (reference[SOURCE] | source_tables):
     problems.append(f"modules/configuration: a source's keys are not those of docs/reference/configuration.md: {sorted(odd)}")
 for variable, section in [("server", "server"), ("plugins", "plugins"), ("sqs", "queue.sqs"), ("pressure", "queue.pressure")]:
     same(f"modules/configuration {variable}", fields(variable, variables), reference[section], "docs/reference/configuration.md")

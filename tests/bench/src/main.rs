@@ -145,7 +145,7 @@ fn measure(arguments: &[&str]) -> queue::Result<()> {
         ["parked", gateway, ref workers @ ..] => parking::large(gateway, workers),
         ["postgres", gateway, worker] => postgres::speed([gateway, worker]),
         ["hot-row", gateway, worker] => hot_row::compare([gateway, worker]),
-        ["tracing", gateway, ref others @ ..] => single::compare_tracing(gateway, others),
+        ["tracing", gateway, ref others @ ..] => single::tracing::compare(gateway, others),
         ["large", gateway, ref parent @ ..] if parent.len() < 2 => {
             large::measure(gateway, parent.first().copied())
         }

@@ -9,6 +9,8 @@
     reason = "a program for people"
 )]
 
+pub mod tracing;
+
 use std::fmt::Write as _;
 use std::net::SocketAddr;
 use std::path::Path;
@@ -119,8 +121,8 @@ impl Setup<'_> {
     }
 }
 
-fn requests(key: u32) -> Vec<Request<Full<Bytes>>> {
-    (0..EVENTS / KEYS)
+fn requests(key: u32, events: u32) -> Vec<Request<Full<Bytes>>> {
+    (0..events / KEYS)
         .map(|n| github_event("t", key, n))
         .collect()
 }
@@ -133,7 +135,7 @@ struct Round {
     idle_mebibytes: u64,
 }
 
-async fn round(setup: Setup<'_>, gateway: &str) -> Result<Round> {
+async fn round(setup: Setup<'_>, gateway: &str, events: u32) -> Result<Round> {
     let (listener, directory) = (
         TcpListener::bind("127.0.0.1:0").await?,
         tempfile::tempdir()?,
@@ -165,7 +167,10 @@ async fn round(setup: Setup<'_>, gateway: &str) -> Result<Round> {
     )));
     let mut senders = Vec::new();
     for key in 0..KEYS {
-        senders.push((connect(programs[0].addresses[0]).await?, requests(key)));
+        senders.push((
+            connect(programs[0].addresses[0]).await?,
+            requests(key, events),
+        ));
     }
     let cpu_time = || {
         programs
@@ -190,11 +195,11 @@ async fn round(setup: Setup<'_>, gateway: &str) -> Result<Round> {
     {
         return Err("a delivery was not accepted".into());
     }
-    timeout(Duration::from_mins(5), calls.acquire_many(EVENTS))
+    timeout(Duration::from_mins(5), calls.acquire_many(events))
         .await??
         .forget();
     let (elapsed, cpu_time) = (began.elapsed(), cpu_time()?.saturating_sub(cpu_before));
-    if next.iter().any(|next| next.load(Relaxed) != EVENTS / KEYS) {
+    if next.iter().any(|next| next.load(Relaxed) != events / KEYS) {
         return Err("an event was lost, repeated or out of order".into());
     }
     Ok(Round {
@@ -215,36 +220,6 @@ pub fn compare(gateway: &str, worker: &str) -> Result<()> {
     measure(&setups.map(|setup| (setup.name(), setup, gateway)))
 }
 
-/// Compares sampling ratios with no tracing, and with other builds.
-pub fn compare_tracing(gateway: &str, others: &[&str]) -> Result<()> {
-    let (runtime, exports) = (tokio::runtime::Runtime::new()?, Arc::new(Semaphore::new(0)));
-    let listener = runtime.block_on(TcpListener::bind("127.0.0.1:0"))?;
-    let collector = listener.local_addr()?;
-    runtime.spawn(worker::destination(
-        listener,
-        Arc::clone(&exports),
-        Duration::ZERO,
-        |_| true,
-    ));
-    let setups = [
-        Setup::OneProcess(1),
-        Setup::Traced("0.01", collector),
-        Setup::Traced("1", collector),
-    ];
-    let mut setups = setups.map(|setup| (setup.name(), setup, gateway)).to_vec();
-    setups.extend(
-        others
-            .iter()
-            .map(|other| ((*other).to_owned(), Setup::OneProcess(1), *other)),
-    );
-    measure(&setups)?;
-    println!(
-        "\nthe collector received {} batches",
-        exports.available_permits()
-    );
-    Ok(())
-}
-
 /// Compares builds of `hookgate`. Each has a second tenant, so that events may move to the backlog.
 pub fn compare_builds(gateways: &[&str]) -> Result<()> {
     let setups = gateways
@@ -260,7 +235,7 @@ async fn measure(setups: &[(String, Setup<'_>, &str)]) -> Result<()> {
     for turn in 1..=ROUNDS {
         eprintln!("round {turn} of {ROUNDS}");
         for ((_, setup, gateway), rounds) in setups.iter().zip(&mut rounds) {
-            rounds.push(round(*setup, gateway).await?);
+            rounds.push(round(*setup, gateway, EVENTS).await?);
         }
     }
     println!(

@@ -188,6 +188,11 @@ async fn the_api_has_the_keys_of_the_file() {
             .1;
         let rows = section.split("\n#").next().unwrap().lines();
         let keys = rows.filter_map(|row| row.strip_prefix("| `")?.split('`').next());
+        let prefix = format!("## {}.", heading.trim_end_matches("]`"));
+        let tables = section
+            .lines()
+            .filter_map(|line| line.strip_prefix(&prefix)?.strip_suffix("]`"));
+        let keys = keys.chain(tables.filter(|_| schema == "SourceSettings"));
         let mut keys: Vec<_> = keys.filter(|key| !ONLY_IN_FILE.contains(key)).collect();
         let mut fields: Vec<_> = schemas[schema]["properties"]
             .as_object()
