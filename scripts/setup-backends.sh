@@ -21,14 +21,19 @@ install_seaweedfs() {
     fi
     [ "$(uname -sm)" = "Linux x86_64" ] || fail "install SeaweedFS $version, so that 'weed' is on the PATH, then try again"
     say "installing SeaweedFS $version, which the tests use as an S3 server"
-    { command -v unzip && command -v zstd; } >/dev/null || apt_install "which unpack SeaweedFS" unzip zstd
-    # conda-forge's package is a ZIP archive with one statically linked program, so it needs no conda.
-    mkdir -p "$prefix"
-    try SeaweedFS curl -fsSL -o "$prefix/package.zip" "https://conda.anaconda.org/conda-forge/linux-64/seaweedfs-$version-hfc2019e_0.conda"
-    echo "9267bfd6eaa3b3c0fd8278f28cca98b8f63c8593b1ab02b309aad26043445288  $prefix/package.zip" | sha256sum -c --quiet ||
-        fail "the SeaweedFS package has the wrong checksum"
-    unzip -p "$prefix/package.zip" 'pkg-*' | tar --zstd -x -C "$prefix" bin/weed
-    rm "$prefix/package.zip"
+    if installer=$(command -v micromamba || command -v mamba || command -v conda); then
+        try "SeaweedFS (conda-forge)" "$installer" create -q -y -p "$prefix" \
+            --override-channels -c conda-forge "seaweedfs=$version=hfc2019e_0"
+    else
+        { command -v unzip && command -v zstd; } >/dev/null || apt_install "which unpack SeaweedFS" unzip zstd
+        # conda-forge's package is a ZIP archive with one statically linked program, so it needs no conda.
+        mkdir -p "$prefix"
+        try SeaweedFS curl -fsSL -o "$prefix/package.zip" "https://conda.anaconda.org/conda-forge/linux-64/seaweedfs-$version-hfc2019e_0.conda"
+        echo "9267bfd6eaa3b3c0fd8278f28cca98b8f63c8593b1ab02b309aad26043445288  $prefix/package.zip" | sha256sum -c --quiet ||
+            fail "the SeaweedFS package has the wrong checksum"
+        unzip -p "$prefix/package.zip" 'pkg-*' | tar --zstd -x -C "$prefix" bin/weed
+        rm "$prefix/package.zip"
+    fi
     touch "$prefix/version-$version"
 }
 
