@@ -11,7 +11,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use hookgate_process::directory::create_private_directory;
 use hookgate_process::failpoint;
-use hookgate_process::priority::lower_if_large;
+use hookgate_process::priority::{lower_if_large, pieces};
 use tokio::sync::Semaphore;
 
 use crate::objects::{KEPT, LARGE, ListedObject, Objects, SPILL};
@@ -121,7 +121,7 @@ impl Directory {
         let temporary = directory.join(format!("{:032x}", fastrand::u128(..)));
         let mut file = File::create_new(&temporary)?;
         let written = bytes.chunks(PIECE).try_for_each(|piece| {
-            file.write_all(piece)?;
+            pieces(piece).try_for_each(|part| file.write_all(part))?;
             file.sync_data()?;
             // A burst of large bodies would otherwise push the embedded queue out of the page cache.
             #[cfg(target_os = "linux")]

@@ -5,8 +5,8 @@
 use bytes::Bytes;
 use data_encoding::HEXLOWER;
 use hookgate_message::{MAX_LARGE_BODY, Message, ObjectDigest, ObjectLocation, attribute};
-use hookgate_process::priority::lower_if_large;
-use ring::digest::{SHA256, digest};
+use hookgate_process::priority::{lower_if_large, pieces};
+use ring::digest::{Context, SHA256};
 
 use crate::error::PayloadError;
 use crate::objects::{KEPT, LARGE};
@@ -20,7 +20,9 @@ const MAX_OBJECT: usize = MAX_LARGE_BODY.div_ceil(3) * 4;
 
 /// Returns the SHA-256 digest of `bytes` in lowercase hexadecimal.
 pub fn sha256_hex(bytes: &[u8]) -> String {
-    HEXLOWER.encode(digest(&SHA256, bytes).as_ref())
+    let mut digest = Context::new(&SHA256);
+    pieces(bytes).for_each(|piece| digest.update(piece));
+    HEXLOWER.encode(digest.finish().as_ref())
 }
 
 fn key_of(message: &Message, object: &ObjectDigest) -> String {

@@ -1,7 +1,9 @@
-//! Runs work on large bodies at a lower scheduling priority, so that it does not delay small deliveries.
+//! Runs long computations at a lower scheduling priority, so that it does not delay small deliveries.
 
+use std::cell::Cell;
 use std::panic::resume_unwind;
 use std::thread;
+use std::time::{Duration, Instant};
 
 /// The size above which the work takes much longer than starting a thread.
 const LARGE: usize = 1 << 20;
@@ -9,20 +11,49 @@ const LARGE: usize = 1 << 20;
 /// On a busy core, a thread with this nice value still gets a tenth of the time.
 const NICE: i32 = 10;
 
+/// Hashing this much takes about 0.1 ms.
+const PIECE: usize = 128 << 10;
+
+/// The longest total time for which one thread yields in [`pieces`], so that a busy machine cannot starve it.
+const MAX_YIELDED: Duration = Duration::from_millis(100);
+
+thread_local! {
+    /// How much longer this thread may yield. It is zero on threads of normal priority.
+    static MAY_YIELD: Cell<Duration> = const { Cell::new(Duration::ZERO) };
+}
+
+/// Splits `bytes` into pieces. Within [`lower_if_large`], other threads may run before each piece. The scheduler would otherwise
+/// let them wait for its next tick, whatever their priority.
+pub fn pieces(bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
+    bytes.chunks(PIECE).inspect(|piece| {
+        if piece.len() == PIECE && !MAY_YIELD.get().is_zero() {
+            let began = Instant::now();
+            thread::yield_now();
+            MAY_YIELD.set(MAY_YIELD.get().saturating_sub(began.elapsed()));
+        }
+    })
+}
+
 /// Runs `work`, which processes `bytes` bytes, and blocks until it ends.
-///
-/// Large work gets a new thread, because an unprivileged thread cannot raise its priority again. That happens only on Linux,
-/// where each thread has its own nice value.
 pub fn lower_if_large<T: Send>(bytes: usize, work: impl FnOnce() -> T + Send) -> T {
-    if bytes <= LARGE || !cfg!(target_os = "linux") {
+    if bytes <= LARGE { work() } else { lower(work) }
+}
+
+/// Runs `work` at a lower priority, and blocks until it ends.
+///
+/// The work gets a new thread, because an unprivileged thread cannot raise its priority again. That happens only on Linux,
+/// where each thread has its own nice value.
+pub fn lower<T: Send>(work: impl FnOnce() -> T + Send) -> T {
+    if !cfg!(target_os = "linux") {
         return work();
     }
     let mut work = Some(work);
     let result = thread::scope(|scope| {
         let spawned = thread::Builder::new()
-            .name("large-body".into())
+            .name("low-priority".into())
             .spawn_scoped(scope, || {
                 let _ = rustix::process::nice(NICE);
+                MAY_YIELD.set(MAX_YIELDED);
                 work.take().map(|work| work())
             });
         spawned
@@ -41,6 +72,18 @@ pub fn lower_if_large<T: Send>(bytes: usize, work: impl FnOnce() -> T + Send) ->
 #[cfg(all(test, target_os = "linux"))]
 mod tests {
     use super::*;
+
+    #[test]
+    fn pieces_cover_the_bytes_and_yield_only_at_a_lower_priority() {
+        let bytes: Vec<_> = (0..251).cycle().take(2 * PIECE + 1).collect();
+        let remaining = || {
+            assert_eq!(pieces(&bytes).collect::<Vec<_>>().concat(), bytes);
+            MAY_YIELD.get()
+        };
+        assert_eq!(remaining(), Duration::ZERO);
+        assert_eq!(lower(|| MAY_YIELD.get()), MAX_YIELDED);
+        assert!(lower(remaining) < MAX_YIELDED);
+    }
 
     #[test]
     fn only_large_work_has_a_lower_priority() {

@@ -1,5 +1,6 @@
 //! Hash functions.
 
+use hookgate_process::priority;
 use ring::{digest, hmac};
 
 /// A hash function.
@@ -55,7 +56,7 @@ pub struct Digest(digest::Context);
 impl Digest {
     /// Appends `bytes` to the input.
     pub fn update(&mut self, bytes: &[u8]) {
-        self.0.update(bytes);
+        priority::pieces(bytes).for_each(|piece| self.0.update(piece));
     }
 
     /// Returns the digest of all input.
@@ -86,7 +87,7 @@ impl Sha256 {
 
     /// Appends `bytes` to the input.
     pub fn update(&mut self, bytes: &[u8]) {
-        self.0.update(bytes);
+        priority::pieces(bytes).for_each(|piece| self.0.update(piece));
     }
 
     /// Returns the digest of all input.

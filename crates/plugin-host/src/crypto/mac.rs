@@ -2,6 +2,8 @@
 
 use std::sync::OnceLock;
 
+use hookgate_message::MAX_MESSAGE;
+use hookgate_process::priority;
 use ring::hmac;
 
 use super::hash::Hash;
@@ -48,7 +50,7 @@ pub fn verify_mac(
 ) -> Option<usize> {
     keys.iter().position(|key| match (mac, message) {
         // Fast path for the most common case: `ring` computes and compares the HMAC in one step.
-        (Mac::Hmac(hash), [MessagePart::Bytes(whole)]) => {
+        (Mac::Hmac(hash), [MessagePart::Bytes(whole)]) if whole.len() <= MAX_MESSAGE => {
             hmac::verify(key.hmac(hash), whole, signature).is_ok()
         }
         _ => equal(&compute_mac(mac, key, message), signature),
@@ -77,6 +79,7 @@ pub(super) fn compute_mac(mac: Mac, key: &Key, message: &[MessagePart<'_>]) -> V
         MessagePart::ThisKey => &**key.bytes,
         MessagePart::Key(other) => &**other.bytes,
     });
+    let pieces = pieces.flat_map(priority::pieces);
     match mac {
         Mac::Hmac(hash) => {
             let mut context = hmac::Context::with_key(key.hmac(hash));
