@@ -85,6 +85,8 @@ bench: backends plugins ## Measure throughput, latency and tenant isolation (rel
 	@$(TARGET)/release/ladder isolation $(TARGET)/release/hookgate
 	@$(TARGET)/release/ladder drain $(TARGET)/release/hookgate 1000000
 	@$(TARGET)/release/ladder large $(TARGET)/release/hookgate
+	@$(HOOKGATE) plugin build plugins/transforms/redact --out $(TARGET)/bench >/dev/null
+	@$(TARGET)/release/ladder reshape $(TARGET)/release/hookgate $(TARGET)/bench/redact.wasm 24
 	@$(TARGET)/release/ladder tracing $(TARGET)/release/hookgate
 	@$(TARGET)/release/ladder history-ingest $(TARGET)/release/hookgate
 	@$(TARGET)/release/ladder history-search $(TARGET)/release/hookgate 1000000
@@ -108,11 +110,13 @@ fuzz: ## Fuzz every parser of untrusted input: FUZZ_SECONDS=60 for each target
 lint: setup ## Check the format and lints of Rust and Python, the API documentation, and the number of dependencies
 	cargo fmt --all --check
 	cargo fmt --all --check --manifest-path plugins/Cargo.toml
+	cargo fmt --check --manifest-path plugins/transforms/Cargo.toml
 	cargo fmt --all --check --manifest-path tests/fuzz/targets/Cargo.toml
 	@scripts/lint-python.sh
 	$(CACHED) cargo clippy $(CARGO_FLAGS) --workspace --all-targets $(if $(CI),-- -D warnings)
 	cargo clippy $(CARGO_FLAGS) -p hookgate-freshness --no-default-features $(if $(CI),-- -D warnings)
 	cargo clippy $(CARGO_FLAGS) --manifest-path plugins/Cargo.toml --target-dir $(TARGET) --all-targets $(if $(CI),-- -D warnings)
+	cargo clippy $(CARGO_FLAGS) --manifest-path plugins/transforms/Cargo.toml --target-dir $(TARGET) --all-targets $(if $(CI),-- -D warnings)
 	RUSTDOCFLAGS="-D warnings" $(CACHED) cargo doc $(CARGO_FLAGS) --workspace --no-deps --document-private-items --quiet
 	@scripts/check-shared-build.sh
 	@scripts/check-dependency-count.sh
@@ -127,6 +131,7 @@ deny: setup ## Check the licences, bans and sources of all dependencies
 	@. scripts/install.sh && cargo_install cargo-deny 0.22.3 "which checks licences, bans and sources"
 	cargo deny --workspace check licenses bans sources
 	cargo deny --manifest-path plugins/Cargo.toml --config deny.toml --workspace check licenses bans sources
+	cargo deny --manifest-path plugins/transforms/Cargo.toml --config deny.toml --workspace check licenses bans sources
 
 semver: setup ## Check that the library crates keep the public API of the latest release
 	@$(CACHED) scripts/semver.sh

@@ -1,6 +1,6 @@
 //! Builds the built-in providers into `OUT_DIR/shipped`, from where `src/providers/shipped.rs` embeds them in the
 //! binary. Each plugin is written as `NAME.wasm`, each preset as `NAME.json`, and each plugin's manifest as
-//! `manifests/NAME.json`.
+//! `manifests/NAME.json`. The built-in transforms are written to `OUT_DIR/transforms`.
 
 use std::error::Error;
 use std::path::{Path, PathBuf};
@@ -38,6 +38,12 @@ fn ship() -> Result<(), Box<dyn Error>> {
     // the plugins are compiled only once.
     let target = out.ancestors().nth(2).unwrap_or(&out).join("plugins");
     let built = hookgate_plugin_build::build(&plugins, &shipped, Some(&target), |_| {})?;
+    hookgate_plugin_build::build(
+        &plugins.join("transforms"),
+        &out.join("transforms"),
+        Some(&target),
+        |_| {},
+    )?;
     let manifests = shipped.join("manifests");
     fs::create_dir(&manifests)?;
     for plugin in built {
@@ -58,6 +64,7 @@ fn ship() -> Result<(), Box<dyn Error>> {
 fn watch(plugins: &Path) -> io::Result<()> {
     println!("cargo::rerun-if-env-changed={TOOLCHAIN}");
     println!("cargo::rerun-if-changed=../wit");
+    println!("cargo::rerun-if-changed=../crates/template");
     for entry in fs::read_dir(plugins)? {
         let name = entry?.file_name();
         if name != "target" && name != "languages" {

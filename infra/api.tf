@@ -28,9 +28,6 @@ locals {
     destination_egress = local.api_has_worker ? concat([{ port = 443, cidrs = var.worker.egress_cidrs }], var.worker.proxy_egress) : []
   }
 
-  # The gateways read and change parked keys and pauses directly in the parking table.
-  api_gateway_statements = flatten([for api in var.api[*] : module.worker[0].parking_statements if var.worker != null])
-
   api_worker = !local.has_api ? null : { image = var.image, encryption_keys = var.api.encryption_keys }
 
   api_worker_configuration = !local.has_api ? null : {

@@ -182,6 +182,7 @@ module "configuration" {
   payloads                      = local.payloads
   history                       = local.history
   api                           = local.api_configuration
+  parking                       = local.gateway_parking
 
   redis = local.uses_redis ? {
     nodes         = [module.cache[0].node]
@@ -218,7 +219,7 @@ module "service" {
   preserve_client_ip         = local.preserve_client_ip
   provider_cidrs             = var.provider_cidrs
   egress_cidrs               = var.egress_cidrs
-  egress_prefix_lists        = setsubtract(var.egress_prefix_lists, local.uses_redis && !local.api_has_worker ? ["dynamodb"] : [])
+  egress_prefix_lists        = setsubtract(var.egress_prefix_lists, local.uses_redis && !local.gateways_use_parking ? ["dynamodb"] : [])
   certificate_arn            = var.certificate_arn
   gateway_tls                = var.tls != null
   access_log_bucket          = var.access_log_bucket
@@ -238,7 +239,7 @@ module "service" {
   configuration_object       = local.in_s3 ? { url = module.fetched.url, sections_digest = module.configuration.sections_digest } : null
   secret_arns                = merge({ for name in local.needed : name => local.secret_arns[name] if contains(keys(local.secret_arns), name) }, local.history_secret_arns)
   secret_key_arns            = var.secret_key_arns
-  task_statements            = concat(flatten(module.claims[*].gateway_statements), local.queue_statements.gateway_statements, module.fetched.gateway_statements, local.api_gateway_statements)
+  task_statements            = concat(flatten(module.claims[*].gateway_statements), local.queue_statements.gateway_statements, module.fetched.gateway_statements, local.gateway_parking_statements)
   history                    = local.history
   payloads                   = local.payloads
   api                        = local.api_service
@@ -308,6 +309,7 @@ module "worker" {
   destination_key_arns = var.worker.destination_key_arns
   databases            = var.worker.databases
   database_egress      = var.worker.database_egress
+  kafka_egress         = var.worker.kafka_egress
   history              = local.history
   payloads             = local.payloads
   api                  = local.api_worker

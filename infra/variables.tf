@@ -478,12 +478,13 @@ variable "thresholds" {
 }
 
 variable "worker" {
-  description = "Settings of the worker, which delivers events to HTTP destinations, PostgreSQL and warehouses, and of its optional relay (see modules/worker). `image`, `destinations` and `routes` are required, unless `api` is set: the workers then run the gateways' image, and only a relay needs `image`. Secret names refer to `secrets` or `secret_arns`. Default: no worker, and you run your own consumers."
+  description = "Settings of the worker, which delivers events to HTTP destinations, PostgreSQL, warehouses, Kafka and SQS, and of its optional relay (see modules/worker). `image`, `destinations` and `routes` are required, unless `api` is set: the workers then run the gateways' image, and only a relay needs `image`. Secret names refer to `secrets` or `secret_arns`. Default: no worker, and you run your own consumers."
   type = object({
     image           = optional(string)
     repository_arns = optional(list(string), [])
     destinations = optional(map(object({
       url                     = optional(string)
+      secret_url              = optional(string)
       database                = optional(string)
       function                = optional(string)
       inbox                   = optional(bool)
@@ -510,6 +511,12 @@ variable "worker" {
       client_certificate      = optional(string)
       client_key              = optional(string)
       proxy                   = optional(string)
+      notify_after            = optional(string)
+      template                = optional(object({ body = optional(string), format = optional(string), preset = optional(string), path = optional(string), headers = optional(map(string), {}), secret_fields = optional(map(string), {}) }))
+      transform               = optional(string)
+      transform_options       = optional(object({ fields = optional(list(string)), replacement = optional(string), items = optional(string), id = optional(string), type = optional(string) }))
+      refetch                 = optional(object({ url = string, headers = optional(map(string), {}), secret_headers = optional(map(string), {}), basic_auth = optional(object({ user = string, password = string })), oauth2 = optional(object({ token_url = string, client_id = string, client_secret = string, scopes = optional(list(string)), parameters = optional(map(string), {}), credentials = optional(string) })), certificate_authorities = optional(string), proxy = optional(string), allow_private = optional(bool), timeout = optional(string), max_per_second = optional(number), breaker_failures = optional(number), breaker_rest = optional(string), max_body = optional(string) }))
+      kafka                   = optional(object({ brokers = list(string), topic = string, tls = optional(bool), certificate_authorities = optional(string), client_certificate = optional(string), client_key = optional(string), sasl_mechanism = optional(string), user = optional(string), password = optional(string) }))
     })), {})
     databases = optional(map(object({
       url             = string
@@ -530,6 +537,7 @@ variable "worker" {
       tenant = optional(string)
       source = optional(string)
       type   = optional(string)
+      when   = optional(string)
       to     = list(string)
     })), [])
     queue = optional(object({
@@ -551,6 +559,7 @@ variable "worker" {
     egress_cidrs         = optional(list(string), ["0.0.0.0/0"])
     proxy_egress         = optional(list(object({ port = number, cidrs = list(string) })), [])
     database_egress      = optional(list(object({ port = optional(number, 5432), cidrs = optional(list(string), []), security_group_id = optional(string) })), [])
+    kafka_egress         = optional(list(object({ port = number, cidrs = optional(list(string), []), security_group_id = optional(string) })), [])
     destination_key_arns = optional(list(string), [])
     table_name           = optional(string)
     thresholds = optional(object({

@@ -44,6 +44,7 @@ PATH=$PATH:/usr/sbin command -v pgbouncer >/dev/null 2>&1 || apt_install "which 
 PATH=$PATH:/usr/sbin command -v nginx >/dev/null 2>&1 || apt_install "which the tests use as a reverse proxy" nginx-light
 PATH=$PATH:/usr/sbin command -v haproxy >/dev/null 2>&1 || apt_install "which the tests use as a load balancer" haproxy
 command -v pebble-challtestsrv >/dev/null 2>&1 || apt_install "which the tests use as an ACME server" pebble
+command -v kcat >/dev/null 2>&1 || apt_install "whose library has the mock Kafka cluster of the tests" kcat
 command -v git >/dev/null 2>&1 || apt_install "which the tests of the CI scripts use" git
 command -v curl >/dev/null 2>&1 || apt_install "which the tests of S3 and of the onboarding guide use" curl
 command -v openssl >/dev/null 2>&1 || apt_install "which the test of the onboarding guide uses" openssl

@@ -39,3 +39,4 @@ fetch() {
 cd "$(dirname "$0")/.."
 fetch Cargo.lock
 fetch plugins/Cargo.lock --target "$target" --manifest-path plugins/Cargo.toml
+fetch plugins/transforms/Cargo.lock --target "$target" --manifest-path plugins/transforms/Cargo.toml

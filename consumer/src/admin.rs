@@ -115,6 +115,7 @@ pub(crate) struct ListedDestination<'a> {
     /// `None` if the destination's pauses are not stored.
     stored_pause: Option<&'a StoredPause>,
     has_metrics: bool,
+    is_refetch_suspended: Option<bool>,
 }
 
 /// Lists destinations that are never reloaded.
@@ -125,6 +126,7 @@ pub(crate) fn listed<D>(destinations: &Destinations<D>) -> Vec<ListedDestination
         breaker: &to.breaker,
         stored_pause: None,
         has_metrics: true,
+        is_refetch_suspended: None,
     })
     .collect()
 }
@@ -159,6 +161,7 @@ impl<'a, P: Parking> AdminRoutes<'a, P> {
             breaker: &active.destination.breaker,
             stored_pause: Some(&active.stored_pause),
             has_metrics: active.has_metrics(),
+            is_refetch_suspended: active.is_refetch_suspended(),
         });
         Self {
             stop: &work.stop,
@@ -189,6 +192,8 @@ impl<'a, P: Parking> AdminRoutes<'a, P> {
     pub fn metrics(&self) -> String {
         for listed in self.destinations.iter().filter(|listed| listed.has_metrics) {
             self.telemetry.circuit(listed.name, listed.breaker);
+            self.telemetry
+                .refetch_circuit(listed.name, listed.is_refetch_suspended);
             if self.backlog.is_some() {
                 self.telemetry.include_backlog(listed.name);
             }

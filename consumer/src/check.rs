@@ -189,6 +189,7 @@ pub(crate) async fn destination(
 ) -> Vec<Problem> {
     let (key, checked) = match call {
         ConfiguredDestination::Queue(queue) => ("queue", queue.check().await),
+        ConfiguredDestination::Kafka(kafka) => ("kafka", kafka.check().await),
         ConfiguredDestination::Merge(merge) => ("merge", merge.check().await),
         ConfiguredDestination::Postgres(postgres) => ("database", postgres.check().await),
         ConfiguredDestination::Http(_) | ConfiguredDestination::Unavailable(_) => {

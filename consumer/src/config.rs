@@ -12,12 +12,15 @@ pub(crate) mod file;
 pub mod gateway;
 pub(crate) mod history;
 mod http;
+mod kafka;
 mod loader;
 mod merge;
+pub(crate) mod preview;
 #[cfg(test)]
 mod reference;
 mod relay;
 pub(crate) mod reloadable;
+mod reshape;
 mod routes;
 pub(crate) mod sections;
 pub(crate) mod tenant;
@@ -44,6 +47,7 @@ use crate::engine::Limits;
 use crate::parking::dynamodb::TableSettings;
 use crate::postgres::DatabaseSettings;
 use crate::relay::Relay;
+use crate::route::RouteIndex;
 use crate::routing::Declaration;
 use crate::worker::{ParkingSettings, StandaloneWorker, Worker, WorkerOptions};
 use file::{File, Queue, Retry};
@@ -78,8 +82,8 @@ pub(crate) enum Program {
 /// Reads a worker's configuration file, or the environment variable that `env:NAME` names. Blocks while secrets are
 /// fetched from AWS.
 ///
-/// [`Worker`] has no fields for `admin.token`, `admin.hosts`, `aws.proxy`, `queue.separate`, `[history]` and `[payloads]`.
-/// A file that sets them is rejected, so that they are never ignored by mistake.
+/// [`Worker`] has no fields for `admin.token`, `admin.hosts`, `aws.proxy`, `queue.separate`, `[history]`, `[payloads]`,
+/// `when`, `refetch`, `transform`, `template` and `notify_after`. A file that sets them is rejected, so that they are never ignored by mistake.
 pub fn load(path: &Path) -> Result<Loaded, Problems> {
     load_file(path, |file, loader| {
         let is_protected = file.admin.token.is_some() || !file.admin.hosts.is_empty();
@@ -102,6 +106,7 @@ pub fn load(path: &Path) -> Result<Loaded, Problems> {
             KeyPath::new(&["payloads"]),
             file.payloads.as_ref().map(|_| what),
         );
+        reshape::refuse_all(&file, what, loader);
         Some(only_worker(&file, loader)?.0)
     })
 }
@@ -129,11 +134,12 @@ fn standalone(
     loader: &mut Loader<'_>,
 ) -> Option<StandaloneWorker<ConfiguredDestination>> {
     let access = admin::access(&file.admin, loader);
-    let (worker, declarations) = only_worker(file, loader)?;
+    let (worker, declarations, routes) = only_worker(file, loader)?;
     Some(worker.with_options(WorkerOptions {
         access,
         aws_proxy: loader.aws.proxy.clone(),
         declarations,
+        routes: Some(routes),
         separate_queues: separate_queues(&file.queue, loader),
         payloads: payloads(file, loader),
         history: history::read_or_unavailable(file, loader),
@@ -213,8 +219,12 @@ fn ignored_proxy(file: &File) -> Option<Problem> {
     proxy::ignored_variables(direct.at.then("proxy"), &ProcessEnvironment)
 }
 
-/// A worker, and the declarations of its destinations.
-type DeclaredWorker = (Worker<ConfiguredDestination>, BTreeMap<String, Declaration>);
+/// A worker, the declarations of its destinations, and its routes with their filters.
+type DeclaredWorker = (
+    Worker<ConfiguredDestination>,
+    BTreeMap<String, Declaration>,
+    RouteIndex,
+);
 
 fn only_worker(file: &File, loader: &mut Loader<'_>) -> Option<DeclaredWorker> {
     if file.outbox.is_some() {
@@ -274,9 +284,10 @@ fn worker(file: &File, loader: &mut Loader<'_>) -> Option<DeclaredWorker> {
             }
             false => routes::read(file, loader),
         };
+    let index = routes::index(&routes);
     let worker = Worker {
         destinations,
-        routes: routes.into_iter().map(|(_, route)| route).collect(),
+        routes: routes.iter().map(|(_, (route, _))| route.clone()).collect(),
         key: access_key(
             &at,
             queue.access_key.as_deref(),
@@ -290,7 +301,7 @@ fn worker(file: &File, loader: &mut Loader<'_>) -> Option<DeclaredWorker> {
         parking: parking(file, loader)?,
         queue: events?,
     };
-    Some((worker, declarations))
+    Some((worker, declarations, index))
 }
 
 /// Reads the limits from the table `at`.

@@ -3,10 +3,10 @@
 pub mod address;
 pub mod handler;
 pub mod http;
+pub(crate) mod kafka;
 pub mod merge;
 pub mod pace;
 pub mod postgres;
-pub(crate) mod sample;
 pub mod sqs;
 pub mod transaction;
 pub(crate) mod unavailable;
@@ -24,6 +24,14 @@ use crate::breaker::{AttemptPermit, Breaker, ProbeOrder};
 use crate::outcome::{FailedAttempt, Failure, ResponseCapture};
 use crate::postgres::processed::Processed;
 use pace::Pace;
+
+/// The parts of an HTTP request that a template has made, apart from the body.
+#[doc(hidden)]
+#[derive(Default)]
+pub struct TemplatedHead {
+    pub(crate) path: Option<String>,
+    pub(crate) headers: ::http::HeaderMap,
+}
 
 /// Delivers events to one destination.
 ///
@@ -58,6 +66,17 @@ pub trait Deliver: Send + Sync + 'static {
         self.try_deliver(event)
     }
 
+    /// Like [`Self::try_deliver_capturing`], with the path and headers of a template.
+    #[doc(hidden)]
+    fn try_deliver_templated(
+        &self,
+        event: &Received<'_>,
+        _head: &TemplatedHead,
+        response: &mut ResponseCapture,
+    ) -> impl Future<Output = Result<(), FailedAttempt>> + Send {
+        self.try_deliver_capturing(event, response)
+    }
+
     /// Returns how long after its first failed attempt an event is parked, if the destination has such a limit.
     fn max_age(&self) -> Option<Duration> {
         None
@@ -89,8 +108,11 @@ pub enum ConfiguredDestination {
     Postgres(Box<postgres::Postgres>),
     /// A warehouse table.
     Merge(Box<merge::Merge>),
-    /// An SQS queue. Only the outbox relay can use it.
+    /// An SQS queue.
     Queue(Box<sqs::Queue>),
+    /// A Kafka topic.
+    #[doc(hidden)]
+    Kafka(Box<kafka::Kafka>),
     /// A destination whose secrets cannot be used.
     #[doc(hidden)]
     Unavailable(Box<unavailable::Unavailable>),
@@ -113,10 +135,23 @@ impl Deliver for ConfiguredDestination {
         event: &Received<'_>,
         response: &mut ResponseCapture,
     ) -> Result<(), FailedAttempt> {
+        self.try_deliver_templated(event, &TemplatedHead::default(), response)
+            .await
+    }
+
+    async fn try_deliver_templated(
+        &self,
+        event: &Received<'_>,
+        head: &TemplatedHead,
+        response: &mut ResponseCapture,
+    ) -> Result<(), FailedAttempt> {
         match self {
-            Self::Http(http) => http.try_deliver_capturing(event, response).await,
-            Self::Postgres(postgres) => postgres.try_deliver_capturing(event, response).await,
-            Self::Merge(merge) => merge.try_deliver(event).await,
+            Self::Http(http) => http.send(event, head, response).await.map(drop),
+            Self::Postgres(postgres) => {
+                Box::pin(postgres.try_deliver_capturing(event, response)).await
+            }
+            Self::Merge(merge) => Box::pin(merge.try_deliver(event)).await,
+            Self::Kafka(kafka) => kafka.try_deliver(event).await,
             Self::Queue(queue) => Box::pin(queue.try_deliver(event)).await,
             Self::Unavailable(unavailable) => unavailable.try_deliver(event).await,
         }
@@ -136,6 +171,7 @@ impl Deliver for ConfiguredDestination {
             Self::Postgres(postgres) => postgres.pace(),
             Self::Merge(merge) => merge.pace(),
             Self::Queue(queue) => queue.pace(),
+            Self::Kafka(kafka) => kafka.pace(),
             Self::Unavailable(_) => None,
         }
     }
@@ -151,7 +187,7 @@ impl Deliver for ConfiguredDestination {
         match self {
             Self::Postgres(postgres) => postgres.guards_sequence(),
             Self::Unavailable(unavailable) => unavailable.guards_sequence(),
-            Self::Http(_) | Self::Merge(_) | Self::Queue(_) => false,
+            Self::Http(_) | Self::Merge(_) | Self::Queue(_) | Self::Kafka(_) => false,
         }
     }
 }
@@ -181,10 +217,12 @@ impl<D: Deliver> Destination<D> {
     pub(crate) async fn send(
         &self,
         event: &Received<'_>,
+        head: &TemplatedHead,
         response: &mut ResponseCapture,
     ) -> Result<(), FailedAttempt> {
-        let attempt =
-            AssertUnwindSafe(async { self.call.try_deliver_capturing(event, response).await });
+        let attempt = AssertUnwindSafe(async {
+            self.call.try_deliver_templated(event, head, response).await
+        });
         attempt.catch_unwind().await.unwrap_or_else(|panic| {
             let said = panic.downcast_ref::<String>().map(String::as_str);
             let said = said
@@ -201,22 +239,33 @@ impl<D: Deliver> Destination<D> {
         (permit, _place): Turn<'_>,
         response: &mut ResponseCapture,
     ) -> Result<(), FailedAttempt> {
-        let outcome = self.send(event, response).await;
-        match outcome
-            .as_ref()
-            .map_err(|failed| (&failed.failure, failed.is_from_destination))
-        {
-            Ok(()) => permit.delivered(),
-            // Nothing is known about the destination.
-            Err((_, false)) => drop(permit),
-            // The destination is healthy and rejected only this event.
-            Err((Failure::Permanent(_) | Failure::OutOfOrder(_) | Failure::Conflict(_), _)) => {
-                permit.succeeded();
-            }
-            Err((Failure::Transient { .. } | Failure::Unavailable { .. }, _)) => permit.failed(),
-            Err((Failure::Gone(_), _)) => permit.pause(),
-        }
+        let outcome = self.send(event, &TemplatedHead::default(), response).await;
+        report(permit, &outcome);
         outcome
+    }
+}
+
+/// Reports the result of an attempt to the circuit breaker.
+pub(crate) fn report<T>(permit: AttemptPermit<'_>, outcome: &Result<T, FailedAttempt>) {
+    if outcome
+        .as_ref()
+        .is_err_and(|failed| failed.has_advanced && !matches!(failed.failure, Failure::Gone(_)))
+    {
+        return permit.succeeded();
+    }
+    match outcome
+        .as_ref()
+        .map_err(|failed| (&failed.failure, failed.is_from_destination))
+    {
+        Ok(_) => permit.delivered(),
+        // Nothing is known about the destination.
+        Err((_, false)) => drop(permit),
+        // The destination is healthy and rejected only this event.
+        Err((Failure::Permanent(_) | Failure::OutOfOrder(_) | Failure::Conflict(_), _)) => {
+            permit.succeeded();
+        }
+        Err((Failure::Transient { .. } | Failure::Unavailable { .. }, _)) => permit.failed(),
+        Err((Failure::Gone(_), _)) => permit.pause(),
     }
 }
 

@@ -14,7 +14,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::{BoxFuture, join_all};
+use futures_util::future::{BoxFuture, OptionFuture, join_all};
 use hookgate_process::signals::StopSignals;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
@@ -25,6 +25,7 @@ use crate::broker::{Broker, Pulled, REST, Receipt};
 use crate::destination::Deliver;
 use crate::failpoint;
 pub use crate::limits::Limits;
+use crate::notify::Notifier;
 use crate::parking::Parking;
 use crate::prune::Pruner;
 use crate::work::backlog::AbortTasks;
@@ -138,7 +139,14 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
             }
         };
         let mut all = Box::pin(async {
-            tokio::join!(queues, retries, monitor);
+            let mut notifier = backlog.as_ref().map(Notifier::new);
+            tokio::join!(
+                queues,
+                retries,
+                monitor,
+                OptionFuture::from(notifier.as_mut().map(Notifier::run))
+            );
+            OptionFuture::from(notifier.as_mut().map(Notifier::poll)).await;
             if let Some(backlog) = &backlog {
                 backlog.runtime.join().await;
             }

@@ -22,9 +22,9 @@ pub use crate::config::coverage::RoutedSource;
 pub use crate::config::history::check_history;
 pub use crate::config::sections::{ApiUse, ParsedSections, WorkerSections};
 pub use crate::config::tenant::TenantPlan;
-pub use crate::destination::sample::{SampleFailure, SampleResult};
 pub use crate::program::set_program_name;
 pub use crate::routing::tenant::TenantMode;
+pub use crate::sample::{SampleFailure, SampleResult};
 pub use crate::work::tenants::TenantRefresh;
 pub use crate::worker::instance::WorkerInstance;
 pub use crate::worker::plan::{RemoteQueues, WorkerPlan};
@@ -35,6 +35,13 @@ pub mod tables {
     pub use crate::config::file::{
         Database, Destination, History, Horizon, Parking, Payloads, Retry, Route, Tenant,
         WorkerTable, is_worker_table,
+    };
+}
+
+/// Previews of an event's routes and requests.
+pub mod preview {
+    pub use crate::preview::{
+        Audience, DestinationPreview, Preview, Previewer, RequestPreview, RoutePreview,
     };
 }
 
@@ -149,6 +156,11 @@ impl WorkerInstance {
     /// Returns whether the last request to receive messages succeeded.
     pub fn is_ready(&self) -> bool {
         self.work.telemetry.is_ready()
+    }
+
+    /// Returns whether any route names notifications.
+    pub fn has_subscribers(&self) -> bool {
+        self.work.routing.load().has_subscribers()
     }
 
     /// Describes each destination whose secrets cannot be used.

@@ -32,6 +32,9 @@
 //! | [`outcome`], [`backoff`], [`breaker`] | Failure classes, retry delays and the circuit breaker |
 //! | `retries` | Decides after each failure whether to retry or park an event |
 //! | [`parking`] | The store for parked events and delivery progress, in a file, DynamoDB or PostgreSQL |
+//! | `reshape` | Runs filters, refetches, transforms and templates |
+//! | `notify` | Turns failing destinations, parked keys and rejecting sources into events |
+//! | `preview`, `sample` | Show the requests for an event, and send a test event |
 //! | `history` | Passes events, attempts and their results to the history |
 //! | `replays` | Runs the jobs that send events from the history again |
 //! | [`aws`] | AWS client configuration |
@@ -75,18 +78,22 @@ mod history;
 #[doc(hidden)]
 pub mod hosted;
 mod limits;
+mod notify;
 pub mod outcome;
 pub mod parking;
 pub mod postgres;
+mod preview;
 mod program;
 mod prune;
 mod queue_limits;
 mod relay;
 mod reload;
 mod replays;
+mod reshape;
 mod retries;
 pub mod route;
 mod routing;
+mod sample;
 pub mod telemetry;
 pub mod work;
 pub mod worker;

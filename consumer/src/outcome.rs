@@ -79,6 +79,10 @@ pub struct FailedAttempt {
     pub(crate) counting: Counting,
     /// Set only by HTTP destinations.
     pub(crate) cause: Option<FailureCause>,
+    /// Set if a step before the destination has failed.
+    pub(crate) step: Option<ReshapeStep>,
+    /// Whether the attempt has delivered further items of the event before it failed.
+    pub(crate) has_advanced: bool,
     /// False if the event was rejected before the destination was contacted, so the failure says nothing about it.
     pub(crate) is_from_destination: bool,
 }
@@ -89,6 +93,8 @@ impl FailedAttempt {
             failure,
             counting,
             cause: Some(cause),
+            step: None,
+            has_advanced: false,
             is_from_destination: cause != FailureCause::Request,
         }
     }
@@ -99,6 +105,28 @@ impl FailedAttempt {
         Self {
             counting: Counting::Never,
             ..failure.into()
+        }
+    }
+
+    /// Puts `prefix` before the description.
+    pub(crate) fn prefixed(mut self, prefix: &str) -> Self {
+        let (Failure::Permanent(reason)
+        | Failure::OutOfOrder(reason)
+        | Failure::Conflict(reason)
+        | Failure::Gone(reason)
+        | Failure::Transient { reason, .. }
+        | Failure::Unavailable { reason, .. }) = &mut self.failure;
+        reason.insert_str(0, prefix);
+        self
+    }
+
+    /// Attributes the failure to a step before the destination.
+    pub(crate) fn in_step(self, step: ReshapeStep) -> Self {
+        Self {
+            cause: None,
+            step: Some(step),
+            is_from_destination: false,
+            ..self.prefixed(&format!("the {} failed: ", step.name()))
         }
     }
 
@@ -122,6 +150,8 @@ impl From<Failure> for FailedAttempt {
             failure,
             counting,
             cause: None,
+            step: None,
+            has_advanced: false,
             is_from_destination: true,
         }
     }
@@ -145,6 +175,23 @@ impl ResponseCapture {
             wants_body,
             ..Self::default()
         }
+    }
+}
+
+/// The steps between the routes and a destination, in order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub(crate) enum ReshapeStep {
+    Filter,
+    Refetch,
+    Transform,
+    Template,
+}
+
+impl ReshapeStep {
+    pub const NAMES: [&str; 4] = ["filter", "refetch", "transform", "template"];
+
+    pub fn name(self) -> &'static str {
+        Self::NAMES[self as usize]
     }
 }
 

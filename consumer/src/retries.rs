@@ -98,6 +98,11 @@ impl Retries {
         }
     }
 
+    /// Forgets the failures, because they were those of an item that has been delivered since.
+    pub fn restart(&mut self, breaker: &Breaker) {
+        *self = Self::new(breaker, self.is_replay);
+    }
+
     /// Starts the clock at `age`.
     pub fn start_clock(&mut self, age: Duration, breaker: &Breaker) {
         self.clock = Some(FailureClock {

@@ -3,6 +3,11 @@
 
 use std::collections::HashMap;
 
+use crate::reshape::script::Script;
+
+/// The source of notifications, and the tenant of those that concern no tenant. It is not a valid name for either.
+pub(crate) const SYSTEM: &str = "_hookgate";
+
 /// A routing rule. An event is delivered to the destinations of all routes that match it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Route {
@@ -27,8 +32,17 @@ impl Route {
         }
     }
 
+    /// Returns whether the route can match notifications. A route for all types does not.
+    pub(crate) fn names_notifications(&self) -> bool {
+        self.kind.starts_with("hookgate.")
+    }
+
+    pub(crate) fn fits_type(&self, source: &str, kind: &str) -> bool {
+        fits(&self.kind, kind) && (source != SYSTEM || self.names_notifications())
+    }
+
     fn fits(&self, tenant: &str, source: &str, kind: &str) -> bool {
-        fits(&self.tenant, tenant) && fits(&self.source, source) && fits(&self.kind, kind)
+        fits(&self.tenant, tenant) && fits(&self.source, source) && self.fits_type(source, kind)
     }
 }
 
@@ -60,10 +74,16 @@ pub(crate) fn select<'a>(matching: impl Iterator<Item = &'a Route>) -> Option<Ve
     Some(all)
 }
 
+/// A route with its `when`.
+pub(crate) type FilteredRoute = (Route, Option<Script>);
+
 /// Routes, indexed so that an event is compared only with the routes that can apply to its tenant.
 #[derive(Default)]
 pub(crate) struct RouteIndex {
     routes: Vec<Route>,
+    /// The filters, by the position of their routes.
+    pub filters: HashMap<usize, Script>,
+    pub names_notifications: bool,
     /// The positions of the routes that name one tenant, by tenant.
     by_tenant: HashMap<String, Vec<usize>>,
     /// The positions of the routes whose tenant pattern contains `*`.
@@ -83,7 +103,20 @@ impl RouteIndex {
                     .push(position),
             }
         }
+        index.names_notifications = routes.iter().any(Route::names_notifications);
         Self { routes, ..index }
+    }
+
+    pub fn with_filters(routes: impl IntoIterator<Item = FilteredRoute>) -> Self {
+        let (routes, filters): (Vec<_>, Vec<_>) = routes.into_iter().unzip();
+        let filters = filters
+            .into_iter()
+            .enumerate()
+            .filter_map(|(position, filter)| Some((position, filter?)));
+        Self {
+            filters: filters.collect(),
+            ..Self::new(routes)
+        }
     }
 
     /// Returns the position and the route of each route that matches the tenant, in order.
@@ -109,20 +142,17 @@ impl RouteIndex {
         })
     }
 
-    /// Returns the same as [`destinations`].
-    pub fn destinations(&self, tenant: &str, source: &str, kind: &str) -> Option<Vec<&str>> {
-        select(self.matching(tenant, source, kind))
-    }
-
-    /// Returns the routes that match an event, in order.
+    /// Returns the routes that match an event's attributes, in order, with their filters.
     pub fn matching<'a>(
         &'a self,
         tenant: &str,
         source: &str,
         kind: &str,
-    ) -> impl Iterator<Item = &'a Route> {
-        let routes = self.of_tenant(tenant).map(|(_, route)| route);
-        routes.filter(move |route| fits(&route.source, source) && fits(&route.kind, kind))
+    ) -> impl Iterator<Item = (&'a Route, Option<&'a Script>)> {
+        let routes = self
+            .of_tenant(tenant)
+            .filter(move |(_, route)| fits(&route.source, source) && route.fits_type(source, kind));
+        routes.map(|(position, route)| (route, self.filters.get(&position)))
     }
 }
 
@@ -211,7 +241,7 @@ mod tests {
             for tenant in ["a", "ab", "b", "c"] {
                 let scanned = destinations(&routes, tenant, "ab", "a");
                 assert_eq!(
-                    index.destinations(tenant, "ab", "a"),
+                    select(index.matching(tenant, "ab", "a").map(|(route, _)| route)),
                     scanned,
                     "{tenant} {routes:?}"
                 );

@@ -1,5 +1,7 @@
 //! One version of a worker's destinations, routes and retry policy. A reload replaces them together.
 
+pub(crate) mod filter;
+pub(crate) mod health;
 pub(crate) mod state;
 pub(crate) mod tenant;
 
@@ -15,6 +17,8 @@ use tokio::sync::Semaphore;
 
 use crate::backoff::Backoff;
 use crate::destination::{Deliver, Destination, Destinations};
+use crate::reshape::Reshaper;
+use crate::reshape::script::Script;
 use crate::route::{self, Route, RouteIndex};
 use state::{DestinationLoad, StoredPause};
 use tenant::TenantRouting;
@@ -31,6 +35,9 @@ pub(crate) struct Declaration {
     pub fingerprint: Vec<u8>,
     /// The reason why the destination's secrets cannot be used, if they cannot.
     pub error: Option<String>,
+    /// `None` if the destination gets events unchanged.
+    pub reshaper: Option<Box<Reshaper>>,
+    pub notify_after: Option<Duration>,
 }
 
 /// A destination that is in use.
@@ -42,6 +49,7 @@ pub(crate) struct ActiveDestination<D> {
     /// The latest error, and the destination's number of deliveries at that time.
     last_failure: Mutex<Option<(u64, String)>>,
     pub load: DestinationLoad,
+    pub health: health::Health,
     pub stored_pause: StoredPause,
     /// Its share of the memory for large bodies, with one permit for each byte.
     pub large_memory: OnceLock<Semaphore>,
@@ -50,6 +58,20 @@ pub(crate) struct ActiveDestination<D> {
 impl<D> ActiveDestination<D> {
     pub fn has_metrics(&self) -> bool {
         self.has_metrics.load(Relaxed) || self.stored_pause.is_paused()
+    }
+
+    /// Returns whether the circuit of the destination's `refetch` is open, if it has one.
+    pub fn is_refetch_suspended(&self) -> Option<bool> {
+        Some(
+            self.declaration
+                .reshaper
+                .as_ref()?
+                .refetch
+                .as_ref()?
+                .api
+                .breaker
+                .is_open(),
+        )
     }
 
     /// Records an attempt, with its error if it failed.
@@ -93,6 +115,7 @@ pub(crate) fn activate<D>(
             declaration,
             last_failure: Mutex::default(),
             load: DestinationLoad::default(),
+            health: health::Health::default(),
             stored_pause: StoredPause::default(),
             large_memory: OnceLock::new(),
         };
@@ -133,13 +156,13 @@ impl<D: Deliver> Routing<D> {
     pub fn new(
         destinations: Destinations<D>,
         declarations: BTreeMap<String, Declaration>,
-        routes: Vec<Route>,
+        routes: RouteIndex,
         backoff: Backoff,
     ) -> Self {
         Self {
             has_guard: destinations.values().any(|to| to.call.guards_sequence()),
             destinations: Arc::new(activate(destinations, declarations)),
-            routes: Arc::new(RouteIndex::new(routes)),
+            routes: Arc::new(routes),
             tenants: HashTrieMapSync::new_sync(),
             backoff,
             version: 0,
@@ -210,21 +233,36 @@ impl<D: Deliver> Routing<D> {
         all
     }
 
-    /// Returns the names of an event's destinations, or `None` if no route matches.
+    /// Returns the names of an event's destinations before filters apply, or `None` if no route matches.
     pub fn route(&self, event: &Received<'_>) -> Option<Vec<&str>> {
         self.route_of(event.tenant, event.source, event.kind)
     }
 
     /// Like [`Self::route`], for an event with these attributes.
     pub fn route_of(&self, tenant: &str, source: &str, kind: &str) -> Option<Vec<&str>> {
-        match self.tenant(tenant) {
-            Some(own) => route::select(
-                self.routes
-                    .matching(tenant, source, kind)
-                    .chain(own.routes.matching(tenant, source, kind)),
-            ),
-            None => self.routes.destinations(tenant, source, kind),
-        }
+        route::select(self.matching(tenant, source, kind).map(|(route, _)| route))
+    }
+
+    fn matching<'a>(
+        &'a self,
+        tenant: &str,
+        source: &str,
+        kind: &str,
+    ) -> impl Iterator<Item = (&'a Route, Option<&'a Script>)> {
+        let own = self
+            .tenant(tenant)
+            .map(|own| own.routes.matching(tenant, source, kind));
+        self.routes
+            .matching(tenant, source, kind)
+            .chain(own.into_iter().flatten())
+    }
+
+    pub fn has_subscribers(&self) -> bool {
+        self.routes.names_notifications
+            || self
+                .tenants
+                .values()
+                .any(|tenant| tenant.routes.names_notifications)
     }
 
     pub fn has_several_destinations(&self) -> bool {

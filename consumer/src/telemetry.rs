@@ -1,7 +1,9 @@
 //! Defines all metrics and the typed methods that update them. Only this module and its submodules contain metric names.
 
 mod backlog;
+pub(crate) mod notifications;
 mod replays;
+mod reshape;
 pub(crate) mod trace;
 
 use std::collections::BTreeMap;
@@ -155,6 +157,8 @@ pub struct Telemetry {
     outbox_oldest: Family<DestinationLabels, Gauge>,
     backlog: backlog::BacklogMetrics,
     replays: replays::ReplayMetrics,
+    reshape: reshape::ReshapeMetrics,
+    pub(crate) notifications: notifications::NotificationFeed,
     is_ready: AtomicBool,
     parking_outage: OutageLog,
     pub(crate) queue_outage: OutageLog,
@@ -200,6 +204,8 @@ impl Telemetry {
             outbox_oldest: Family::default(),
             backlog: backlog::BacklogMetrics::default(),
             replays: replays::ReplayMetrics::default(),
+            reshape: reshape::ReshapeMetrics::default(),
+            notifications: notifications::NotificationFeed::default(),
             is_ready: AtomicBool::new(false),
             parking_outage: OutageLog::new(Arc::new(SystemClock)),
             queue_outage: OutageLog::new(Arc::new(SystemClock)),
@@ -217,6 +223,8 @@ impl Telemetry {
         );
         all.backlog.register(&mut all.registry);
         all.replays.register(&mut all.registry);
+        all.reshape.register(&mut all.registry);
+        all.notifications.register(&mut all.registry);
         all
     }
 
@@ -349,7 +357,7 @@ impl Telemetry {
         text
     }
 
-    /// Counts an event by outcome: `done`, `parked`, `followed`, `backlogged`, `drained`, `dropped`, `retried` or `left`.
+    /// Counts an event by outcome: `done`, `parked`, `followed`, `backlogged`, `drained`, `dropped`, `filtered`, `retried` or `left`.
     pub fn event(&self, outcome: &'static str) {
         self.events.get_or_create(&OutcomeLabels { outcome }).inc();
     }
@@ -371,6 +379,12 @@ impl Telemetry {
     ) -> &'static str {
         let result = result_label(outcome);
         self.attempt(destination, result);
+        if let Err(FailedAttempt {
+            step: Some(step), ..
+        }) = outcome
+        {
+            self.reshape.failed(destination, *step);
+        }
         if let Err(FailedAttempt {
             cause: Some(cause), ..
         }) = outcome
@@ -440,6 +454,7 @@ impl Telemetry {
         self.circuits.remove(&of);
         self.paused.remove(&of);
         self.backlog.remove(&of);
+        self.reshape.remove(&of);
     }
 
     /// Counts a reload. The label's values are those of the gateway's metric.

@@ -12,6 +12,7 @@ mod age_record;
 mod attempts;
 pub(crate) mod backlog;
 mod delivery;
+pub(crate) mod items;
 pub(crate) mod large;
 mod message;
 pub(crate) mod rate;
@@ -38,7 +39,7 @@ use crate::event::Event;
 use crate::limits::Limits;
 use crate::parking::kept::KeepError;
 use crate::parking::{FailureRecord, ParkedEvent, Parking, ParkingError};
-use crate::route::Route;
+use crate::route::{Route, RouteIndex};
 use crate::routing::Routing;
 use crate::telemetry::Telemetry;
 use crate::{clock, failpoint, program};
@@ -118,7 +119,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         let routing = Routing::new(
             work.destinations,
             BTreeMap::new(),
-            work.routes,
+            RouteIndex::new(work.routes),
             work.backoff,
         );
         Self {
@@ -197,6 +198,7 @@ pub(crate) async fn park(
 
 /// Records and logs that an event's key has been parked. Alarms match the log message.
 pub(crate) fn report_parked(telemetry: &Telemetry, event: &Event, failed: &FailureRecord) {
+    telemetry.notifications.key_parked(event, failed);
     telemetry
         .history
         .parked(event, &failed.destination, &failed.error);

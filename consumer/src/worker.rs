@@ -21,7 +21,7 @@ use crate::backoff::Backoff;
 use crate::broker::sqs::QueueSettings;
 use crate::destination::{Deliver, Destinations};
 use crate::engine::Limits;
-use crate::route::Route;
+use crate::route::{Route, RouteIndex};
 use crate::routing::{Declaration, Routing};
 use instance::WorkerInstance;
 use plan::{RemoteQueues, WorkerPlan};
@@ -61,6 +61,8 @@ pub(crate) struct WorkerOptions {
     pub access: AdminAccess,
     pub aws_proxy: Option<Proxy>,
     pub declarations: BTreeMap<String, Declaration>,
+    /// The routes with their filters.
+    pub routes: Option<RouteIndex>,
     pub separate_queues: Vec<(QueueSettings, Option<QueueSettings>)>,
     pub history: Option<HistorySettings>,
     pub payloads: Option<PayloadLocation>,
@@ -92,7 +94,9 @@ impl<D: Deliver> Worker<D> {
                 routing: Routing::new(
                     self.destinations,
                     options.declarations,
-                    self.routes,
+                    options
+                        .routes
+                        .unwrap_or_else(|| RouteIndex::new(self.routes)),
                     self.backoff,
                 ),
                 limits: self.limits,

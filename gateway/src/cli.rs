@@ -24,6 +24,7 @@ mod queue;
 mod record;
 mod rejects;
 mod replay;
+mod routes;
 mod send;
 mod serve;
 mod source;
@@ -106,9 +107,9 @@ pub enum Command {
     /// List, pause, resume or test destinations, or create, change or delete a tenant's through the management API
     #[command(subcommand, after_help = help::DESTINATIONS, mut_subcommands(|command| command.after_help(help::DESTINATIONS)))]
     Destinations(worker::DestinationsCommand),
-    /// List, create, change or delete a tenant's routes through the management API
-    #[command(subcommand, after_help = help::ROUTES, mut_subcommands(|command| command.after_help(help::ROUTES)))]
-    Routes(api::objects::RoutesCommand),
+    /// Test the routes with an event, or list, create, change or delete a tenant's routes through the management API
+    #[command(subcommand, after_help = help::ROUTES, mut_subcommands(routes::with_help))]
+    Routes(routes::RoutesCommand),
     /// List, create or revoke the tokens of the management API
     #[command(subcommand, after_help = help::TOKENS, mut_subcommands(|command| command.after_help(help::TOKENS)))]
     Tokens(api::tokens::TokensCommand),
@@ -181,7 +182,7 @@ pub fn run(command: Command, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
         Command::Destinations(command) => worker::destinations(&command, out, err),
         Command::Tenants(command) => command.run(out, err),
         Command::Sources(command) => command.run(out, err),
-        Command::Routes(command) => command.run(out, err),
+        Command::Routes(command) => routes::run(&command, out, err),
         Command::Tokens(command) => command.run(out, err),
         Command::Migrate(command) => worker::migrate(&command, out, err),
         Command::Check(check) => check::run(&check, out),

@@ -23,6 +23,7 @@ mod admission;
 mod atomic;
 mod authenticate;
 mod detached;
+mod dry_run;
 mod history;
 mod identify;
 mod large;

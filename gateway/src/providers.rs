@@ -2,4 +2,5 @@
 
 pub mod registry;
 pub mod shipped;
+pub mod transforms;
 pub mod uploads;

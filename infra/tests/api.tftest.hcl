@@ -406,3 +406,61 @@ run "workers_run_the_gateways_image_and_the_relay_keeps_its_own" {
     error_message = "An alarm's metric is not exported, or every tenant's destination has its own series."
   }
 }
+
+run "workers_with_the_api_run_transforms" {
+  command = apply
+
+  variables {
+    worker = {
+      image        = "registry.example/hookgate-worker:1.0.0"
+      destinations = { shop = { url = "https://shop.example.com", transform = "redact", transform_options = { fields = ["email"] } } }
+      routes       = [{ type = "hookgate.*", to = ["shop"] }]
+    }
+  }
+
+  assert {
+    condition     = strcontains(module.configuration.toml, "transform = \"redact\"\ntransform_options.fields = [\"email\"]\n") && !strcontains(module.worker[0].parked_toml, "transform")
+    error_message = "Only the shared configuration may have the transform, because `hookgate-worker` rejects it."
+  }
+
+  assert {
+    condition     = length(regexall("\\[parking\\]", module.configuration.toml)) == 1
+    error_message = "The configuration must have one [parking]."
+  }
+}
+
+run "gateways_without_the_api_use_the_parking_table_to_report_rejections" {
+  command = apply
+
+  variables {
+    api = null
+    worker = {
+      image        = "registry.example/hookgate-worker:1.0.0"
+      destinations = { shop = { url = "https://shop.example.com" } }
+      routes       = [{ type = "hookgate.*", to = ["shop"] }]
+    }
+  }
+
+  assert {
+    condition     = length(regexall("\\[parking\\]", module.configuration.toml)) == 1 && contains(local.gateway_parking_statements[0].Action, "dynamodb:PutItem")
+    error_message = "The gateways must be able to write to the parking table."
+  }
+}
+
+run "other_notifications_give_the_gateways_no_access" {
+  command = plan
+
+  variables {
+    api = null
+    worker = {
+      image        = "registry.example/hookgate-worker:1.0.0"
+      destinations = { shop = { url = "https://shop.example.com" } }
+      routes       = [{ type = "hookgate.destination.*", to = ["shop"] }]
+    }
+  }
+
+  assert {
+    condition     = local.gateway_parking == null && length(local.gateway_parking_statements) == 0
+    error_message = "The gateways must not use the parking table."
+  }
+}

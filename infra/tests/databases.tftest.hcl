@@ -404,7 +404,7 @@ run "a_standard_queue_is_rejected" {
   expect_failures = [var.destinations]
 }
 
-run "a_route_to_a_queue_is_rejected" {
+run "a_route_to_the_workers_own_queue_is_rejected" {
   command = plan
 
   module {
@@ -413,7 +413,7 @@ run "a_route_to_a_queue_is_rejected" {
 
   variables {
     databases    = {}
-    destinations = { wallets = { queue = "https://sqs.eu-west-1.amazonaws.com/210987654321/ledger.fifo" } }
+    destinations = { wallets = { queue = var.queue_url } }
   }
 
   expect_failures = [var.routes]

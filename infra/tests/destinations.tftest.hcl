@@ -395,3 +395,127 @@ run "an_undefined_proxy_secret_is_rejected" {
 
   expect_failures = [var.secret_arns]
 }
+
+run "brokers_and_reshaping_get_their_settings_secrets_and_access" {
+  command = apply
+
+  module {
+    source = "./modules/worker"
+  }
+
+  variables {
+    destinations = {
+      ledger = { queue = "https://sqs.eu-west-1.amazonaws.com/210987654321/ledger.fifo" }
+      slack  = { secret_url = "PROXY_URL", notify_after = "5m", template = { body = "{\"a\": {{ body.a }}}\n", headers = { "X.A" = "{{ event.id }}" }, secret_fields = { routing_key = "KEY" } } }
+      stream = {
+        kafka   = { brokers = ["b-1.example.com:9096"], topic = "events", sasl_mechanism = "plain", user = "ann", password = "PASSWORD" }
+        refetch = { url = "https://api.example.com/{{ body.id }}", max_per_second = 5, secret_headers = { X-Key = "API_KEY" }, oauth2 = { token_url = "https://login.example.com", client_id = "id", client_secret = "CLIENT_SECRET", parameters = { audience = "a" } } }
+      }
+    }
+
+    routes               = [{ when = "body.ref == 'main'", to = ["ledger", "slack", "stream"] }]
+    kafka_egress         = [{ port = 9096, cidrs = ["10.0.8.0/24"] }, { port = 9096, security_group_id = "sg-kafka" }]
+    destination_key_arns = ["arn:aws:kms:eu-west-1:210987654321:key/2"]
+  }
+
+  assert {
+    condition     = regex("(?s)\\[destinations.slack.*", output.toml) == <<-TOML
+      [destinations.slack]
+      notify_after = "5m"
+      template.body = "{\"a\": {{ body.a }}}\n"
+      template.headers."X.A" = "{{ event.id }}"
+      template.secret_fields.routing_key = "env:KEY"
+      url = "env:PROXY_URL"
+
+      [destinations.stream]
+      kafka.brokers = ["b-1.example.com:9096"]
+      kafka.sasl_mechanism = "plain"
+      kafka.topic = "events"
+      kafka.user = "ann"
+      refetch.max_per_second = 5
+      refetch.url = "https://api.example.com/{{ body.id }}"
+      refetch.oauth2.client_id = "id"
+      refetch.oauth2.token_url = "https://login.example.com"
+      refetch.oauth2.parameters.audience = "a"
+      kafka.password = "env:PASSWORD"
+      refetch.oauth2.client_secret = "env:CLIENT_SECRET"
+      refetch.secret_headers."X-Key" = "env:API_KEY"
+
+      [[routes]]
+      to = ["ledger","slack","stream"]
+      when = "body.ref == 'main'"
+    TOML
+    error_message = "Unexpected configuration:\n${output.toml}"
+  }
+
+  assert {
+    condition     = join(" ", sort(output.needed_variables)) == "API_KEY CLIENT_SECRET KEY PASSWORD PROXY_URL" && !strcontains(output.parked_toml, "env:")
+    error_message = "The workers need exactly the named secrets, and the operator's file needs none."
+  }
+
+  assert {
+    condition     = flatten([for statement in jsondecode(aws_iam_role_policy.task.policy).Statement : statement.Resource if startswith(statement.Sid, "Send")]) == ["arn:aws:sqs:eu-west-1:210987654321:ledger.fifo", var.destination_key_arns[0]]
+    error_message = "The workers must be allowed to send to only the destination's queue, with its key."
+  }
+
+  assert {
+    condition     = keys(aws_vpc_security_group_egress_rule.kafka) == ["10.0.8.0/24:9096"] && aws_vpc_security_group_egress_rule.kafka_group["1"].referenced_security_group_id == "sg-kafka"
+    error_message = "The workers must reach the brokers."
+  }
+}
+
+run "a_blocked_kafka_port_is_rejected" {
+  command = plan
+
+  module {
+    source = "./modules/worker"
+  }
+
+  variables {
+    destinations = { billing = { kafka = { brokers = ["b:9096"], topic = "t" } } }
+  }
+
+  expect_failures = [var.kafka_egress]
+}
+
+run "a_kafka_user_without_a_mechanism_is_rejected" {
+  command = plan
+
+  module {
+    source = "./modules/worker"
+  }
+
+  variables {
+    destinations = { billing = { kafka = { brokers = ["b:443"], topic = "t", user = "ann" } } }
+  }
+
+  expect_failures = [var.destinations]
+}
+
+run "a_transform_without_the_api_is_rejected" {
+  command = plan
+
+  module {
+    source = "./modules/worker"
+  }
+
+  variables {
+    destinations = { billing = { url = "https://a.example.com", transform = "split" } }
+  }
+
+  expect_failures = [var.destinations]
+}
+
+run "a_refetch_without_tls_is_rejected" {
+  command = plan
+
+  module {
+    source = "./modules/worker"
+  }
+
+  variables {
+    destinations = { billing = { url = "https://a.example.com", refetch = { url = "http://b.example.com/" } } }
+  }
+
+  expect_failures = [var.destinations]
+}

@@ -186,7 +186,8 @@ worker_keys = {
     "retry": keys_of("Retry", shapes),
     "parking": keys_of("Parking", shapes),
     "admin": keys_of("Admin", shapes),
-    "destinations": keys_of("Destination", shapes),
+    # `secret_url` is the module's own key: it names the secret that `url` refers to.
+    "destinations": keys_of("Destination", shapes) | {"secret_url"},
     # `sslrootcert` is the module's own key: it names the secret that the database's URL refers to.
     "databases": keys_of("Database", shapes) | {"sslrootcert"},
     "routes": keys_of("Route", shapes),
@@ -214,7 +215,7 @@ for field in ["destinations", "databases", "relay", "routes", "queue", "retry", 
         problems.append(f"infra/variables.tf: `worker.{field}` has other fields than in modules/worker")
 # The variable that says what is logged.
 sources_of_worker = [file for file in (root / "consumer/src").rglob("*.rs") if "tests" not in file.parts and file.stem != "tests"]
-# Only a relay sends to a queue, and it has its own role.
+# The statements for sending to a queue are in brokers.tf, and are compared below.
 worker_code = "".join(file.read_text() for file in sources_of_worker if not file.match("destination/sqs.rs"))
 log_variable = re.search(r'variables: \["(.*?)"', worker_code)
 if not log_variable or f'name = "{log_variable[1]}"' not in text("infra/modules/worker/main.tf"):
@@ -265,9 +266,9 @@ if others:
 if set(re.findall(r'"s3:(\w+)"', role)) != {"PutObject"}:
     problems.append("modules/worker: a stage needs s3:PutObject and no other action")
 made = set(re.findall(r"\.client\(\)\s*\.await\s*\.(\w+)\(\)", text("consumer/src/destination/sqs.rs")))
-allowed = {re.sub(r"(?<!^)([A-Z])", r"_\1", name).lower() for name in re.findall(r'"sqs:(\w+)"', text("infra/modules/worker/relay.tf"))}
+allowed = {re.sub(r"(?<!^)([A-Z])", r"_\1", name).lower() for name in re.findall(r'"sqs:(\w+)"', text("infra/modules/worker/brokers.tf"))}
 if made != allowed:
-    problems.append(f"the calls in the relay's code and the actions allowed differ: {sorted(made ^ allowed)}")
+    problems.append(f"the calls of SQS destinations and the actions allowed differ: {sorted(made ^ allowed)}")
 same("queue: consumer_policy", set(re.findall(r'"sqs:(\w+)"', text("infra/modules/queue/main.tf").split("consumer_statements")[1])), worker_calls["sqs"], "the worker")
 
 # Alarms and the runbook.

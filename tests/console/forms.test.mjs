@@ -83,6 +83,35 @@ scenario('a form keeps the other settings, and does not overwrite a concurrent c
   }
 });
 
+scenario('a filter, a template and a subscription are set, and an event is previewed', {}, async ({ sample, page, signInAs, open, sees, finds, follow, fill, press }) => {
+  const [markup, template] = ['</textarea><script>alert(1)</script>', '{\n"text": "Hi {{ body.name }}"\n}'];
+  const settings = async (path) => (await sample.api('GET', `tenants/acme/${path}`)).settings;
+  const submit = (button) => Promise.all([page.waitForEvent('load'), press(button)]);
+  await sample.addTenant('acme');
+  await sample.send('acme', { name: markup }, { id: 'first' });
+  await signInAs();
+  await finds('/tenants/acme/events?state=delivered', 'first');
+  await open('/tenants/acme/destinations/app/edit');
+  await page.getByText('Template', { exact: true }).click();
+  await fill('Body template', template);
+  await submit('Save');
+  assert.deepEqual((await settings('destinations/app')).template, { body: template });
+  await open('/tenants/acme/routes/all/edit');
+  await fill('Filter', `body.name == '${markup}'`);
+  await submit('Save');
+  await sees(markup);
+  await follow('Subscribe to notifications');
+  await page.getByLabel('app').check();
+  await submit('Add the route');
+  assert.deepEqual(await settings('routes/notifications'), { type: 'hookgate.*', to: ['app'] });
+
+  await open('/deliveries/first');
+  await follow('Preview');
+  await sees('matched');
+  assert.deepEqual(JSON.parse(await page.locator('pre').innerText()), { text: `Hi ${markup}` });
+  assert.equal(await page.locator('body script').count(), 0);
+});
+
 scenario('a tenant is paused, and is deleted only with its name', { statuses: [412, 422] }, async ({ sample, page, signInAs, open, sees, fill, press }) => {
   await sample.addTenant('acme');
   await signInAs();

@@ -10,8 +10,9 @@ use super::{CONFIG, CommandError, failed, runtime};
 use crate::config::{self, Program};
 use crate::destination::ConfiguredDestination;
 use crate::destination::http::Http;
-use crate::destination::sample::{self, SampleFailure};
 use crate::program;
+use crate::reshape::Reshaper;
+use crate::sample::{self, SampleFailure};
 use crate::worker::plan::WorkerPlan;
 
 pub(super) fn run(
@@ -32,7 +33,7 @@ pub(super) fn run(
                 .destinations
                 .iter()
                 .map(|(name, to)| (name.as_str(), &to.call));
-            send_sample(find(all, name)?, out)
+            send_sample(find(all, name)?, None, out)
         }
     }
 }
@@ -48,7 +49,11 @@ pub fn test_destination(
         .sorted()
         .into_iter()
         .map(|(name, to)| (name, &to.destination.call));
-    send_sample(find(all, name)?, out)
+    let reshaper = plan
+        .routing
+        .get(name)
+        .and_then(|to| to.declaration.reshaper.as_deref());
+    send_sample(find(all, name)?, reshaper, out)
 }
 
 fn find<'a>(
@@ -75,7 +80,11 @@ hint: {hint}"
     }
 }
 
-fn send_sample(http: &Http, out: &mut dyn Write) -> Result<(), CommandError> {
+fn send_sample(
+    http: &Http,
+    reshaper: Option<&Reshaper>,
+    out: &mut dyn Write,
+) -> Result<(), CommandError> {
     let (id, signed) = (
         sample::new_id(),
         if http.is_signed() {
@@ -86,7 +95,7 @@ fn send_sample(http: &Http, out: &mut dyn Write) -> Result<(), CommandError> {
     );
     writeln!(out, "sending the {signed} event {id} to {}", http.origin()).map_err(failed)?;
     let runtime = runtime()?;
-    let result = runtime.block_on(sample::send(http, &id));
+    let result = runtime.block_on(sample::send(http, reshaper, &id));
     // A pending DNS lookup must not delay the exit.
     runtime.shutdown_background();
     let Some(SampleFailure {

@@ -7,7 +7,7 @@ use hookgate_net::forward::RequestMode;
 
 use super::file::File;
 use super::routes::impossible_name;
-use crate::route::{Route, RouteIndex, fits};
+use crate::route::{FilteredRoute, Route, RouteIndex, fits};
 
 /// The properties of a source that routes depend on.
 pub struct RoutedSource<'a> {
@@ -26,10 +26,13 @@ pub struct RoutedSource<'a> {
 /// Warns of sources without a route, routes without a source, and destinations that will miss a signature.
 pub(super) fn check(
     file: &File,
-    routes: Vec<(KeyPath, Route)>,
+    routes: Vec<(KeyPath, FilteredRoute)>,
     sources: &[RoutedSource<'_>],
 ) -> Vec<Problem> {
-    let (places, routes): (Vec<_>, Vec<_>) = routes.into_iter().unzip();
+    let (places, routes): (Vec<_>, Vec<_>) = routes
+        .into_iter()
+        .map(|(at, (route, _))| (at, route))
+        .unzip();
     let (index, mut problems) = (RouteIndex::new(routes.clone()), Vec::new());
     let originals = file
         .all_destinations()
@@ -92,6 +95,7 @@ fn unmatched(
         .iter()
         .any(|pattern| impossible_name(pattern).is_some());
     if is_reported
+        || route.names_notifications()
         || tenants.is_empty()
         || plugins.iter().any(|plugin| can_match(&route.kind, plugin))
     {

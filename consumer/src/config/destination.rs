@@ -17,6 +17,8 @@ use crate::postgres::{self, DatabaseSettings};
 pub(super) const HTTP: &str = "HTTP destinations";
 const DATABASE: &str = "database destinations";
 pub(super) const MERGE: &str = "destinations with `merge`";
+const QUEUE: &str = "queue destinations";
+pub(super) const KAFKA: &str = "a worker's Kafka destinations";
 
 /// Validates the limits that all kinds of destination have. Returns the circuit breaker's limits.
 pub(super) fn limits(
@@ -57,7 +59,7 @@ pub(super) fn refuse_others(
     for (key, is_given, of) in [
         ("url", written.url.is_some(), HTTP),
         ("secrets", !written.secrets.is_empty(), HTTP),
-        ("connect_timeout", waits_otherwise, HTTP),
+        ("connect_timeout", waits_otherwise && kind != KAFKA, HTTP),
         ("request", written.request.is_some(), HTTP),
         ("wrap_cloudevents", written.wrap_cloudevents, HTTP),
         ("headers", !written.headers.is_empty(), HTTP),
@@ -81,6 +83,12 @@ pub(super) fn refuse_others(
         ("function", written.function.is_some(), DATABASE),
         ("inbox", written.inbox.is_some(), DATABASE),
         ("merge", written.merge.is_some(), MERGE),
+        ("kafka", written.kafka.is_some(), KAFKA),
+        (
+            "database",
+            written.database.is_some() && kind != MERGE,
+            DATABASE,
+        ),
         (
             "max_concurrent",
             kind == MERGE && written.max_concurrent != Written::default().max_concurrent,
@@ -89,7 +97,9 @@ pub(super) fn refuse_others(
         ("first_sequence", written.first_sequence.is_some(), DATABASE),
     ] {
         let hint = match key {
-            "url" | "function" | "inbox" if kind != HTTP => "configure two separate destinations",
+            "url" | "database" | "kafka" | "function" | "inbox" if kind != HTTP => {
+                "configure two separate destinations"
+            }
             "connect_timeout" if written.database.is_some() => {
                 "add `connect_timeout=SECONDS` to the database's URL"
             }
@@ -110,23 +120,23 @@ pub(super) fn refuse_others(
     }
 }
 
-/// Builds an SQS destination.
+/// Builds an SQS destination. `name` is set unless it belongs to a relay.
 pub(super) fn queue(
-    url: &str,
+    (url, name): (&str, Option<&str>),
     written: &Written,
     attempts: u32,
     at: impl Fn(&str) -> KeyPath,
     loader: &mut Loader<'_>,
 ) -> Destination<ConfiguredDestination> {
-    refuse_others("queue destinations", written, &at, loader);
+    refuse_others(QUEUE, written, &at, loader);
     let pace = Pace::new(written.max_concurrent, written.max_per_second);
+    loader.refuse(at("queue"), bounds::queue_url(url.trim()));
+    let queue = Queue::new(url.trim(), written.timeout, pace, loader.aws.proxy.clone());
     Destination {
-        call: ConfiguredDestination::Queue(Box::new(Queue::new(
-            url,
-            written.timeout,
-            pace,
-            loader.aws.proxy.clone(),
-        ))),
+        call: ConfiguredDestination::Queue(Box::new(match name {
+            Some(name) => queue.for_worker(name),
+            None => queue,
+        })),
         breaker: Breaker::new(limits(written, &at, loader).within(attempts)),
     }
 }

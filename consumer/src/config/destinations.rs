@@ -6,7 +6,7 @@ use std::mem::take;
 
 use super::file::{DeclaredDestination, File};
 use super::loader::{Fingerprint, Loader};
-use super::{database, destination, http, merge, refuse_unused};
+use super::{database, destination, http, kafka, merge, refuse_unused, reshape};
 use crate::backoff::MAX_AGE;
 use crate::breaker::{self, Breaker};
 use crate::destination::unavailable::Unavailable;
@@ -26,6 +26,7 @@ pub(super) fn read(
         let (written, earlier) = (declared.written, loader.first_error.take());
         loader.fingerprint = Fingerprint::default();
         let built = build(file, &declared, loader);
+        let reshaper = reshape::read(file, written, &declared.at, loader);
         let (error, mut fingerprint) = (loader.first_error.clone(), take(&mut loader.fingerprint));
         loader.first_error = earlier.or_else(|| error.clone());
         let database = written
@@ -54,6 +55,8 @@ pub(super) fn read(
             at: declared.at,
             is_owned: declared.tenant.is_some(),
             fingerprint: fingerprint.into_bytes(),
+            reshaper: reshaper.filter(|_| error.is_none()),
+            notify_after: written.notify_after,
             error,
         };
         declarations.insert(declared.name, declaration);
@@ -62,7 +65,7 @@ pub(super) fn read(
     (destinations, declarations)
 }
 
-fn build(
+pub(super) fn build(
     file: &File,
     DeclaredDestination {
         name,
@@ -74,11 +77,36 @@ fn build(
 ) -> Option<Destination<ConfiguredDestination>> {
     let at = |key: &str| table.then(key);
     destination::warn_of_endless_attempts(written, &file.retry, table, loader);
-    if written.queue.is_some() {
-        let what = "only a relay sends to a queue\n\
-            hint: insert rows into the outbox for a relay to send, or set `url` instead";
-        loader.error(at("queue"), what);
-        return None;
+    if file.is_api_tenant
+        && let Some(url) = &written.url
+    {
+        // A tenant's URL must never be read as a reference to one of the operator's secrets.
+        loader.take(&at("url"), destination::parse_url(url))?;
+    }
+    if let Some(url) = written.queue.as_deref().map(str::trim) {
+        let what = "the worker receives from this queue, so its events would circulate\nhint: use another queue";
+        loader.refuse(at("queue"), file.consumes(url).then_some(what));
+        return Some(destination::queue(
+            (url, Some(name)),
+            written,
+            file.retry.attempts(),
+            at,
+            loader,
+        ));
+    }
+    if let Some(table) = &written.kafka {
+        destination::refuse_others(destination::KAFKA, written, at, loader);
+        return Some(Destination {
+            breaker: Breaker::new(
+                destination::limits(written, at, loader).within(file.retry.attempts()),
+            ),
+            call: ConfiguredDestination::Kafka(Box::new(kafka::read(
+                table,
+                written,
+                &at("kafka"),
+                loader,
+            )?)),
+        });
     }
     match (&written.merge, &written.database) {
         (Some(merge), _) => merge::read(file, (written, merge), table, loader),

@@ -2,19 +2,24 @@
 //!
 //! `docs/reference/worker.md` is generated from the doc comments in this file.
 
+mod credentials;
 mod destination;
 mod history;
+mod kafka;
 mod payloads;
+mod reshape;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use hookgate_config::document::Shape;
 use hookgate_config::problem::KeyPath;
 use hookgate_config::secret::SecretRef;
 use hookgate_config::units::{Size, Time};
+use hookgate_template::program::ProgramLoader;
 use serde::de::{DeserializeOwned, Error as _};
 use serde::{Deserialize, Deserializer};
 
@@ -23,10 +28,13 @@ use crate::engine::Limits;
 use crate::postgres::{DatabaseSettings, processed};
 use crate::worker::PARKING;
 
+pub(super) use credentials::{BasicAuth, OAuth2, pem_reference};
 pub use destination::Destination;
-pub(super) use destination::{BasicAuth, Merge, OAuth2, StatusEntry, pem_reference};
+pub(super) use destination::{Merge, StatusEntry};
 pub use history::History;
+pub(super) use kafka::KafkaTable;
 pub use payloads::Payloads;
+pub(super) use reshape::{RefetchTable, TemplateTable, TransformOptions};
 
 /// Deserializes a duration or size. Appends `unit` first if `is_bare` says that the string may omit its unit.
 fn quantity<'de, D: Deserializer<'de>, Q: DeserializeOwned>(
@@ -77,6 +85,15 @@ pub(super) struct File {
     pub reload: Reload,
     #[serde(skip)]
     pub api: Option<ApiUse>,
+    /// The WebAssembly sandbox, which only the `hookgate` program has.
+    #[serde(skip)]
+    pub programs: Option<Arc<dyn ProgramLoader>>,
+    /// Whether this is a tenant of the management API, whose templates are untrusted.
+    #[serde(skip)]
+    pub is_api_tenant: bool,
+    /// The URLs of the SQS queues in `hookgate.toml`.
+    #[serde(skip)]
+    pub gateway_queues: Vec<String>,
 }
 
 impl File {
@@ -96,6 +113,17 @@ impl File {
                 tenant,
                 written,
             })
+    }
+
+    /// Returns whether the worker receives from this queue.
+    pub fn consumes(&self, url: &str) -> bool {
+        let separate = self.queue.separate.values().flat_map(|queue| &queue.url);
+        self.queue
+            .url
+            .iter()
+            .chain(separate)
+            .chain(&self.gateway_queues)
+            .any(|own| own.trim() == url)
     }
 
     pub fn destination_names(&self) -> Vec<String> {
@@ -179,7 +207,14 @@ pub fn is_worker_table(keys: &[&str]) -> bool {
         | [
             "destinations",
             _,
-            "merge" | "headers" | "secret_headers" | "basic_auth" | "oauth2",
+            "merge" | "headers" | "secret_headers" | "basic_auth" | "oauth2" | "template"
+            | "transform_options" | "refetch" | "kafka",
+        ]
+        | [
+            "destinations",
+            _,
+            "template" | "refetch",
+            "headers" | "secret_headers" | "secret_fields" | "basic_auth" | "oauth2",
         ] => true,
         _ => false,
     }
@@ -436,9 +471,13 @@ pub struct Route {
     pub tenant: Option<String>,
     /// A pattern for the source's name. Default `"*"`.
     pub source: Option<String>,
-    /// A pattern for the event type, such as `"github.push"` or `"stripe.*"`. Default `"*"`.
+    /// A pattern for the event type, such as `"github.push"` or `"stripe.*"`. Only a pattern that starts with
+    /// `hookgate.` matches [notifications](../guides/notifications.md). Default `"*"`.
     #[serde(rename = "type")]
     pub kind: Option<String>,
+    /// A [filter](../guides/filters.md) that must be true for an event, such as `"body.ref == 'refs/heads/main'"`. Default:
+    /// none.
+    pub when: Option<String>,
     /// The names of the destinations. Use an empty list to acknowledge and drop matching events. Required.
     pub to: Option<Vec<String>>,
 }

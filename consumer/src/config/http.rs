@@ -4,11 +4,13 @@
 mod credentials;
 #[cfg(test)]
 mod tests;
-mod transport;
+pub(super) mod transport;
 
 use std::collections::BTreeSet;
 
 use hookgate_config::problem::KeyPath;
+use hookgate_config::secret::SecretRef;
+use http::Uri;
 
 use super::destination::{HTTP, limits, parse_url, refuse_others};
 use super::file::{Destination as Written, Retry, StatusEntry};
@@ -26,6 +28,42 @@ pub(super) fn read(
     at: impl Fn(&str) -> KeyPath,
     loader: &mut Loader<'_>,
 ) -> Option<Destination<ConfiguredDestination>> {
+    let Destination { call, breaker } = client(written, retry, at, loader)?;
+    Some(Destination {
+        call: ConfiguredDestination::Http(Box::new(call)),
+        breaker,
+    })
+}
+
+/// Reads the URL, which may be a secret.
+fn url(
+    written: &Written,
+    options: &mut HttpOptions,
+    at: &KeyPath,
+    loader: &mut Loader<'_>,
+) -> Option<Uri> {
+    let missing =
+        "this key is required\nhint: set the URL to which events are posted, or set `database`";
+    let text = loader.take(at, written.url.as_deref().ok_or(missing))?;
+    let Some(place) = SecretRef::parse(text.trim()) else {
+        return loader.take(at, parse_url(text));
+    };
+    // The secret was skipped, or its error has been recorded.
+    let Some(secret) = loader.secret(at, &place) else {
+        return Some(Uri::from_static("https://***/"));
+    };
+    let url = loader.take(at, parse_url(&String::from_utf8_lossy(secret.expose())))?;
+    options.redactor.add_path(&url);
+    Some(url)
+}
+
+/// Like [`read`], for any use of the client.
+pub(super) fn client(
+    written: &Written,
+    retry: &Retry,
+    at: impl Fn(&str) -> KeyPath,
+    loader: &mut Loader<'_>,
+) -> Option<Destination<Http>> {
     let limits = limits(written, &at, loader);
     refuse_others(HTTP, written, &at, loader);
     let secrets = written
@@ -42,10 +80,7 @@ pub(super) fn read(
         ..HttpOptions::default()
     };
     credentials::read(written, &mut options, &at, loader);
-    let url = written.url.as_deref().ok_or(
-        "this key is required\nhint: set the URL to which events are posted, or set `database`",
-    );
-    let url = loader.take(&at("url"), url.and_then(parse_url))?;
+    let url = url(written, &mut options, &at("url"), loader)?;
     if url
         .authority()
         .is_some_and(|authority| authority.as_str().contains('@'))
@@ -69,7 +104,14 @@ pub(super) fn read(
         max_per_second: written.max_per_second,
         allow_private: written.allow_private,
     };
-    let call = loader.take(&at("url"), Http::with_options(settings, secrets, options))?;
+    let mut call = loader.take(&at("url"), Http::with_options(settings, secrets, options))?;
+    if let Some(path) = written
+        .template
+        .as_ref()
+        .and_then(|template| template.path.as_ref())
+    {
+        call.redact_query(path);
+    }
     if is_barred {
         loader.warn(
             at("url"),
@@ -77,7 +119,7 @@ pub(super) fn read(
         );
     }
     Some(Destination {
-        call: ConfiguredDestination::Http(Box::new(call)),
+        call,
         breaker: match written.breaker_rest {
             Some(_) => Breaker::new(limits),
             None => Breaker::with_growing_cooldown(limits),

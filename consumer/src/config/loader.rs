@@ -26,6 +26,8 @@ pub(super) enum SecretSource<'a> {
     Given(&'a dyn Environment),
     /// Nowhere. All secrets are skipped without a problem.
     Skip,
+    /// Like `Skip`, but transforms are loaded.
+    Preview,
 }
 
 /// The state for loading one configuration file.
@@ -195,7 +197,7 @@ impl<'a> Loader<'a> {
     /// Reads a secret from wherever its reference points.
     pub fn read(&mut self, at: &KeyPath, place: &SecretRef) -> Option<SecretValue> {
         let value = match (&self.secrets, place.at_aws()) {
-            (SecretSource::Skip, _) => return None,
+            (SecretSource::Skip | SecretSource::Preview, _) => return None,
             (SecretSource::Given(environment), _) => place.below(self.directory).read(*environment),
             (SecretSource::Offline, Some(_)) => {
                 let problem =

@@ -6,19 +6,25 @@ use hookgate_config::reference;
 
 const SOURCE: &str = concat!(
     include_str!("file.rs"),
+    include_str!("file/credentials.rs"),
     include_str!("file/destination.rs"),
     include_str!("file/history.rs"),
+    include_str!("file/kafka.rs"),
+    include_str!("file/reshape.rs"),
     include_str!("file/payloads.rs")
 );
 
 /// The TOML tables of the file, each with the name of the struct that it is deserialized into.
-const TABLES: [(&str, &str); 18] = [
+const TABLES: [(&str, &str); 21] = [
     ("[queue]", "Queue"),
     ("[retry]", "Retry"),
     ("[destinations.NAME]", "Destination"),
     ("[destinations.NAME.basic_auth]", "BasicAuth"),
     ("[destinations.NAME.oauth2]", "OAuth2"),
     ("[destinations.NAME.merge]", "Merge"),
+    ("[destinations.NAME.kafka]", "KafkaTable"),
+    ("[destinations.NAME.refetch]", "RefetchTable"),
+    ("[destinations.NAME.template]", "TemplateTable"),
     ("[[routes]]", "Route"),
     ("[tenants.TENANT]", "Tenant"),
     ("[databases.NAME]", "Database"),
@@ -72,6 +78,10 @@ fn the_stored_reference_is_current() {
     // These tables are listed as keys and also have separate sections.
     let tables = [
         "Option<Merge>",
+        "Option<Box<KafkaTable>>",
+        "Option<Box<RefetchTable>>",
+        "Option<Box<TemplateTable>>",
+        "TransformOptions",
         "Option<BasicAuth>",
         "Option<OAuth2>",
         "BTreeMap<String, Destination>",

@@ -6,7 +6,6 @@ use tokio_util::sync::CancellationToken;
 use super::file::{File, Outbox};
 use super::loader::Loader;
 use super::{backoff, database, destination, refuse_unused};
-use crate::bounds;
 use crate::destination::Destinations;
 use crate::relay::{self, DestinationLimits, Relay};
 use crate::telemetry::Telemetry;
@@ -42,6 +41,11 @@ pub(super) fn read(file: &File, outbox: &Outbox, loader: &mut Loader<'_>) -> Opt
         (!is_within).then_some("the value must be between 1 ms and 1 minute"),
     );
 
+    super::reshape::refuse_all(
+        file,
+        "this key is only for workers, but a file with [outbox] configures a relay",
+        loader,
+    );
     let (mut destinations, mut lanes) = (Destinations::new(), Vec::new());
     for (name, written) in &file.destinations {
         let at = |key: &str| KeyPath::new(&["destinations", name, key]);
@@ -56,16 +60,13 @@ pub(super) fn read(file: &File, outbox: &Outbox, loader: &mut Loader<'_>) -> Opt
                 loader.error(at("database"), what);
                 None
             }
-            (None, Some(url)) => {
-                loader.refuse(at("queue"), bounds::queue_url(url.trim()));
-                Some(destination::queue(
-                    url.trim(),
-                    written,
-                    file.retry.attempts(),
-                    at,
-                    loader,
-                ))
-            }
+            (None, Some(url)) => Some(destination::queue(
+                (url, None),
+                written,
+                file.retry.attempts(),
+                at,
+                loader,
+            )),
             (None, None) => super::http::read(written, &file.retry, at, loader),
         };
         destinations.extend(made.map(|made| (name.clone(), made)));

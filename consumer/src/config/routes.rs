@@ -4,10 +4,15 @@ use std::collections::{BTreeMap, HashSet};
 
 use hookgate_config::problem::{KeyPath, nearest_of_few};
 use hookgate_message::Name;
+use hookgate_template::Format;
 
 use super::file::{Destination, File, Route as Written, table_of};
 use super::loader::Loader;
-use crate::route::Route;
+use super::reshape;
+use crate::notify::notification::NotificationKind;
+use crate::outcome::ReshapeStep;
+use crate::reshape::script::Script;
+use crate::route::{FilteredRoute, Route, RouteIndex, SYSTEM, fits};
 
 /// The maximum length of the name of a tenant's destination.
 const MAX_NAME: usize = 63;
@@ -28,7 +33,7 @@ impl RouteScope<'_> {
 }
 
 /// Returns the valid routes with their places in the file. The global routes come first.
-pub(super) fn read(file: &File, loader: &mut Loader<'_>) -> Vec<(KeyPath, Route)> {
+pub(super) fn read(file: &File, loader: &mut Loader<'_>) -> Vec<(KeyPath, FilteredRoute)> {
     read_all(RouteScope { file, outer: None }, loader)
 }
 
@@ -37,7 +42,7 @@ pub(super) fn read_beside(
     file: &File,
     outer: &File,
     loader: &mut Loader<'_>,
-) -> Vec<(KeyPath, Route)> {
+) -> Vec<(KeyPath, FilteredRoute)> {
     read_all(
         RouteScope {
             file,
@@ -47,8 +52,19 @@ pub(super) fn read_beside(
     )
 }
 
+/// Returns only a tenant's routes. `outer` is the configuration file, if the tenant is not in it.
+pub(super) fn of_tenant(
+    file: &File,
+    outer: Option<&File>,
+    tenant: &str,
+    loader: &mut Loader<'_>,
+) -> Vec<(KeyPath, FilteredRoute)> {
+    let list = file.tenants.get(tenant).map_or(&[][..], |of| &of.routes);
+    read_list(RouteScope { file, outer }, Some(tenant), list, loader)
+}
+
 /// Returns only the global routes.
-pub(super) fn global(file: &File, loader: &mut Loader<'_>) -> Vec<(KeyPath, Route)> {
+pub(super) fn global(file: &File, loader: &mut Loader<'_>) -> Vec<(KeyPath, FilteredRoute)> {
     read_list(RouteScope { file, outer: None }, None, &file.routes, loader)
 }
 
@@ -57,15 +73,80 @@ fn read_list(
     owner: Option<&str>,
     list: &[Written],
     loader: &mut Loader<'_>,
-) -> Vec<(KeyPath, Route)> {
+) -> Vec<(KeyPath, FilteredRoute)> {
     let routes = list.iter().enumerate().filter_map(|(index, written)| {
         let at = table_of(owner).then("routes").element(index);
-        route(scope, (owner, written), &at, loader).map(|route| (at, route))
+        let route = route(scope, (owner, written), &at, loader)?;
+        warn_of_missed_notifications(&route, &at, loader);
+        let filter = written
+            .when
+            .as_ref()
+            .map(|source| filter(scope, source, &route, &at.then("when"), loader));
+        Some((at, (route, filter)))
     });
     routes.collect()
 }
 
-fn read_all(scope: RouteScope<'_>, loader: &mut Loader<'_>) -> Vec<(KeyPath, Route)> {
+pub(super) fn index(routes: &[(KeyPath, FilteredRoute)]) -> RouteIndex {
+    RouteIndex::with_filters(routes.iter().map(|(_, route)| route.clone()))
+}
+
+fn filter(
+    scope: RouteScope<'_>,
+    source: &str,
+    route: &Route,
+    at: &KeyPath,
+    loader: &mut Loader<'_>,
+) -> Script {
+    if route.to.is_empty() {
+        loader.warn(at.clone(), "this filter has no effect, because `to = []` does not keep an event from other routes\nhint: put the opposite condition on those routes");
+    }
+    let find = |name: &String| {
+        let owned = name
+            .split_once('/')
+            .and_then(|(tenant, name)| scope.file.tenants.get(tenant)?.destinations.get(name));
+        owned.or(scope.global().get(name))
+    };
+    if route
+        .to
+        .iter()
+        .filter_map(find)
+        .any(|to| to.first_sequence.is_some())
+    {
+        loader.warn(at.clone(), "a destination has `first_sequence`, so an excluded event leaves a gap that parks its key\nhint: exclude only whole keys");
+    }
+    // A stored route is applied even if it has an error. Its events must then be parked.
+    reshape::script(
+        scope.file,
+        source,
+        (Format::Condition, ReshapeStep::Filter),
+        at,
+        loader,
+    )
+    .unwrap_or_else(Script::invalid_filter)
+}
+
+fn warn_of_missed_notifications(route: &Route, at: &KeyPath, loader: &mut Loader<'_>) {
+    if !route.names_notifications() {
+        return;
+    }
+    if !NotificationKind::TYPES
+        .iter()
+        .any(|kind| fits(&route.kind, kind))
+    {
+        loader.warn(
+            at.then("type"),
+            format!(
+                "no notification has such a type\nhint: the types are {}",
+                NotificationKind::TYPES.join(", ")
+            ),
+        );
+    } else if !fits(&route.source, SYSTEM) {
+        loader.warn(at.then("source"), "this route matches no notification\nhint: remove this key, and compare `body.source` in `when`");
+    }
+}
+
+fn read_all(scope: RouteScope<'_>, loader: &mut Loader<'_>) -> Vec<(KeyPath, FilteredRoute)> {
     let file = scope.file;
     check_names(scope, loader);
     let owned = file
@@ -77,7 +158,10 @@ fn read_all(scope: RouteScope<'_>, loader: &mut Loader<'_>) -> Vec<(KeyPath, Rou
         expected += list.len();
         routes.extend(read_list(scope, owner, list, loader));
     }
-    let used: HashSet<_> = routes.iter().flat_map(|(_, route)| &route.to).collect();
+    let used: HashSet<_> = routes
+        .iter()
+        .flat_map(|(_, (route, _))| &route.to)
+        .collect();
     for unused in file
         .all_destinations()
         .filter(|declared| routes.len() == expected && !used.contains(&declared.name))
@@ -215,7 +299,7 @@ pub(super) fn impossible_name(pattern: &str) -> Option<String> {
             |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-' || c == '*';
         !pattern.is_empty() && pattern.chars().all(is_allowed)
     };
-    if is_possible(pattern) {
+    if is_possible(pattern) || pattern == SYSTEM {
         return None;
     }
     let cleaned = pattern.trim().trim_matches('/').to_ascii_lowercase();

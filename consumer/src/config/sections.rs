@@ -3,11 +3,13 @@
 use std::collections::{BTreeMap, HashSet};
 use std::fmt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use hookgate_config::problem::{KeyPath, Problem};
 use hookgate_config::secret::{Environment, SecretRef};
 use hookgate_history::{HistorySettings, Location};
 use hookgate_net::proxy::Proxy;
+use hookgate_template::program::ProgramLoader;
 
 use super::MigrationTargets;
 use super::coverage::{self, RoutedSource};
@@ -48,6 +50,10 @@ pub struct ParsedSections {
     pub tenants: BTreeMap<String, Tenant>,
     /// Set if the file has `[api]`.
     pub api: Option<ApiUse>,
+    /// The sandbox for transforms, and for the templates of the API's tenants.
+    pub programs: Arc<dyn ProgramLoader>,
+    /// The URLs of the SQS queues to which the gateway sends.
+    pub queues: Vec<String>,
 }
 
 /// The worker's sections, before any secret is read.
@@ -87,6 +93,8 @@ impl WorkerSections {
             routes: parsed.routes,
             tenants: parsed.tenants,
             api: parsed.api,
+            programs: Some(parsed.programs),
+            gateway_queues: parsed.queues,
             ..File::default()
         };
         Self {
@@ -176,10 +184,7 @@ impl WorkerSections {
         let parking = parking(file, loader).filter(|_| loader.first_error.is_none());
         let limits = limits(&file.queue, &KeyPath::new(&["worker"]), loader);
         let (destinations, declarations) = destinations::read(file, loader);
-        let routes = routes::read(file, loader)
-            .into_iter()
-            .map(|(_, route)| route)
-            .collect();
+        let routes = routes::index(&routes::read(file, loader));
         Some(WorkerPlan {
             routing: Routing::new(
                 destinations,

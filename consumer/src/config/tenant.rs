@@ -22,6 +22,17 @@ pub struct TenantPlan {
 }
 
 impl WorkerSections {
+    pub(super) fn tenant_file(&self, name: &str, tenant: Tenant) -> File {
+        File {
+            retry: Retry { ..self.file.retry },
+            tenants: [(name.to_owned(), tenant)].into(),
+            programs: self.file.programs.clone(),
+            is_api_tenant: true,
+            gateway_queues: self.file.gateway_queues.clone(),
+            ..File::default()
+        }
+    }
+
     /// Builds a tenant that is not in the file. It uses the file's retry policy, and its routes may name global
     /// destinations. If there are `sources`, the problems include those of how they are routed.
     pub fn tenant_plan(
@@ -30,11 +41,7 @@ impl WorkerSections {
         sources: &[RoutedSource<'_>],
         environment: &dyn Environment,
     ) -> (TenantPlan, Vec<Problem>) {
-        let own = File {
-            retry: Retry { ..self.file.retry },
-            tenants: [(name.to_owned(), tenant)].into(),
-            ..File::default()
-        };
+        let own = self.tenant_file(name, tenant);
         let mut loader = self.loader(SecretSource::Given(environment));
         let (destinations, declarations) = destinations::read(&own, &mut loader);
         let routes = routes::read_beside(&own, &self.file, &mut loader);
@@ -46,7 +53,7 @@ impl WorkerSections {
         }
         let plan = TenantPlan {
             destinations: activate(destinations, declarations),
-            routes: RouteIndex::new(routes.into_iter().map(|(_, route)| route).collect()),
+            routes: routes::index(&routes),
         };
         (plan, problems)
     }

@@ -413,7 +413,7 @@ fn what_does_not_fit_a_relay_is_told() {
         &GOOD.replace("allow_private = true", "queue = 'a'"),
         &[],
     ));
-    assert!(said.contains("only a relay sends to a queue"), "{said}");
+    assert!(said.contains("not to queue destinations"), "{said}");
 }
 
 #[test]

@@ -13,21 +13,25 @@ mod signing;
 pub(crate) mod status;
 pub(crate) mod transport;
 
+use std::error::Error;
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use hookgate_message::Received;
 use hookgate_net::forward::headers::is_same_name;
-use hookgate_net::forward::{Forwarding, RequestMode};
-use http::header::AUTHORIZATION;
+use hookgate_net::forward::{AGENT, Forwarding, RequestMode, append_target};
+use http::header::{ACCEPT, AUTHORIZATION, USER_AGENT};
+
 use http::uri::PathAndQuery;
-use http::{HeaderMap, Request, Response, StatusCode, Uri};
+use http::{HeaderMap, HeaderValue, Request, Response, StatusCode, Uri};
 use http_body_util::Full;
 use hyper::body::Incoming;
 use tokio::time::{Instant, timeout_at};
+use zeroize::Zeroizing;
 
-use super::Deliver;
 use super::pace::Pace;
+use super::{Deliver, TemplatedHead};
 use crate::backoff::MAX_AGE;
 use crate::outcome::{Counting, FailedAttempt, Failure, FailureCause, ResponseCapture};
 use lazy_client::LazyClient;
@@ -64,6 +68,8 @@ pub(crate) struct HttpOptions {
     /// The fixed headers, the secret headers and basic authentication.
     pub headers: HeaderMap,
     pub oauth2: Option<OAuth2Settings>,
+    /// The members to add to a JSON body, each of which starts with a comma.
+    pub secret_fields: Zeroizing<String>,
     /// The credentials that must not appear in error messages.
     pub redactor: Redactor,
     pub transport: Transport,
@@ -79,6 +85,7 @@ pub struct Http {
     forwarding: Forwarding,
     headers: HeaderMap,
     tokens: Option<TokenSource>,
+    secret_fields: Zeroizing<String>,
     redactor: Redactor,
     statuses: StatusRules,
     max_age: Duration,
@@ -131,6 +138,7 @@ impl Http {
                 wrap_cloudevents: options.wrap_cloudevents,
             },
             headers: options.headers,
+            secret_fields: options.secret_fields,
             tokens,
             redactor: options.redactor,
             statuses: options.statuses,
@@ -147,6 +155,12 @@ impl Http {
         format!("{}://{authority}", url.scheme_str().unwrap_or_default())
     }
 
+    /// Also keeps the query of a path's template out of error messages.
+    pub(crate) fn redact_query(&mut self, path: &str) {
+        self.redactor
+            .add_query_values(path.split_once('?').unwrap_or_default().1);
+    }
+
     pub(crate) fn is_signed(&self) -> bool {
         self.forwarding.is_signed
     }
@@ -155,23 +169,73 @@ impl Http {
     pub(crate) async fn send(
         &self,
         event: &Received<'_>,
+        head: &TemplatedHead,
         capture: &mut ResponseCapture,
     ) -> Result<StatusCode, FailedAttempt> {
         let deadline = Instant::now() + self.settings.timeout;
-        let (response, token) = match &self.tokens {
-            None => (self.exchange(event, None, deadline).await?, None),
-            Some(tokens) => {
-                let mut token = Box::pin(tokens.current(deadline)).await?;
-                let mut response = self.exchange(event, Some(&token), deadline).await?;
-                // The token may have been revoked before its expiry.
-                if response.status() == StatusCode::UNAUTHORIZED {
-                    token = Box::pin(tokens.replace(&token, deadline)).await?;
-                    response = self.exchange(event, Some(&token), deadline).await?;
-                }
-                (response, Some(token))
-            }
+        let (response, token) = self
+            .authorized(|| self.request(event, head), deadline)
+            .await?;
+        self.judge(response, token.as_deref(), capture).await
+    }
+
+    /// Gets a resource of at most `limit` bytes. `path` is appended to the URL.
+    pub(crate) async fn get(
+        &self,
+        path: &str,
+        limit: usize,
+    ) -> Result<Response<Bytes>, FailedAttempt> {
+        let request = || {
+            let mut request = Request::get(self.url_with(append_target(&self.base(), path)?)?)
+                .body(Full::default())?;
+            let headers = request.headers_mut();
+            headers.extend([
+                (USER_AGENT, AGENT),
+                (
+                    ACCEPT,
+                    HeaderValue::from_static("application/json, */*;q=0.5"),
+                ),
+            ]);
+            replace_headers(headers, &self.headers)?;
+            Ok(request)
         };
-        let redact = |text: String| match &token {
+        let deadline = Instant::now() + self.settings.timeout;
+        let (response, token) = self.authorized(request, deadline).await?;
+        match response.status().is_success() {
+            true => response::read_whole(response, limit, deadline, &self.statuses).await,
+            false => self
+                .judge(response, token.as_deref(), &mut ResponseCapture::default())
+                .await
+                .map(|_| Response::default()),
+        }
+    }
+
+    /// Sends a request, with an access token if the destination needs one.
+    async fn authorized(
+        &self,
+        request: impl Fn() -> BuiltRequest,
+        deadline: Instant,
+    ) -> Result<(Response<Incoming>, Option<Arc<Token>>), FailedAttempt> {
+        let Some(tokens) = &self.tokens else {
+            return Ok((self.exchange(request(), None, deadline).await?, None));
+        };
+        let mut token = Box::pin(tokens.current(deadline)).await?;
+        let mut response = self.exchange(request(), Some(&token), deadline).await?;
+        // The token may have been revoked before its expiry.
+        if response.status() == StatusCode::UNAUTHORIZED {
+            token = Box::pin(tokens.replace(&token, deadline)).await?;
+            response = self.exchange(request(), Some(&token), deadline).await?;
+        }
+        Ok((response, Some(token)))
+    }
+
+    async fn judge(
+        &self,
+        response: Response<Incoming>,
+        token: Option<&Token>,
+        capture: &mut ResponseCapture,
+    ) -> Result<StatusCode, FailedAttempt> {
+        let redact = |text: String| match token {
             Some(token) => token.redactor.apply(self.redactor.apply(text)),
             None => self.redactor.apply(text),
         };
@@ -180,17 +244,22 @@ impl Http {
 
     async fn exchange(
         &self,
-        event: &Received<'_>,
+        request: BuiltRequest,
         token: Option<&Token>,
         deadline: Instant,
     ) -> Result<Response<Incoming>, FailedAttempt> {
-        let request = self.request(event, token).map_err(|reason| {
+        let mut request = request.map_err(|reason| {
             FailedAttempt::http(
                 Failure::Permanent(format!("cannot build the request: {reason}")),
                 Counting::Always,
                 FailureCause::Request,
             )
         })?;
+        if let Some(token) = token {
+            request
+                .headers_mut()
+                .insert(AUTHORIZATION, token.header.clone());
+        }
         let (cause, reason) = match timeout_at(deadline, self.client.request(request)).await {
             Ok(Ok(response)) => return Ok(response),
             Ok(Err(error)) => transport::describe(&error, &self.settings.url),
@@ -202,45 +271,77 @@ impl Http {
         Err(self.statuses.without_response(cause, reason))
     }
 
-    fn request(
-        &self,
-        event: &Received<'_>,
-        token: Option<&Token>,
-    ) -> Result<Request<Full<Bytes>>, Box<dyn std::error::Error>> {
+    fn base(&self) -> PathAndQuery {
+        self.settings
+            .url
+            .path_and_query()
+            .cloned()
+            .unwrap_or(PathAndQuery::from_static("/"))
+    }
+
+    fn url_with(&self, target: PathAndQuery) -> Result<Uri, http::uri::InvalidUriParts> {
         let mut url = self.settings.url.clone().into_parts();
-        let base = url.path_and_query.take();
-        let base = base.unwrap_or(PathAndQuery::from_static("/"));
-        let head = self.forwarding.request(event, &base)?;
-        url.path_and_query = Some(head.target);
-        let mut headers = head.headers;
-        if !self.headers.is_empty() {
-            let is_own = |name: &str| {
-                self.headers
-                    .keys()
-                    .any(|own| is_same_name(own.as_str(), name))
-            };
-            let imitations: Vec<_> = headers
-                .keys()
-                .filter(|name| is_own(name.as_str()))
-                .cloned()
-                .collect();
-            for name in imitations {
-                headers.remove(name);
-            }
-            for (name, value) in &self.headers {
-                headers.try_insert(name, value.clone())?;
-            }
-        }
-        if let Some(token) = token {
-            headers.insert(AUTHORIZATION, token.header.clone());
-        }
-        signing::sign(&mut headers, &self.secrets, event, now())?;
-        let mut request = Request::new(Full::new(Bytes::copy_from_slice(&event.body)));
+        url.path_and_query = Some(target);
+        url.try_into()
+    }
+
+    /// Builds the request for an event, apart from its access token.
+    pub(crate) fn request(&self, event: &Received<'_>, templated: &TemplatedHead) -> BuiltRequest {
+        let base = match &templated.path {
+            Some(path) => append_target(&self.base(), path)?,
+            None => self.base(),
+        };
+        let mut head = self.forwarding.request(event, &base)?;
+        replace_headers(&mut head.headers, &templated.headers)?;
+        replace_headers(&mut head.headers, &self.headers)?;
+        let body = with_fields(&event.body, &self.secret_fields)
+            .ok_or("`template.secret_fields` needs a JSON object")?;
+        signing::sign(&mut head.headers, &self.secrets, event, &body, now())?;
+        let mut request = Request::new(Full::from(body));
         *request.method_mut() = head.method;
-        *request.uri_mut() = url.try_into()?;
-        *request.headers_mut() = headers;
+        *request.uri_mut() = self.url_with(head.target)?;
+        *request.headers_mut() = head.headers;
         Ok(request)
     }
+}
+
+type BuiltRequest = Result<Request<Full<Bytes>>, Box<dyn Error + Send + Sync>>;
+
+/// Sets the headers `own`, and removes those that an application might mistake for them.
+fn replace_headers(
+    headers: &mut HeaderMap,
+    own: &HeaderMap,
+) -> Result<(), http::header::MaxSizeReached> {
+    if own.is_empty() {
+        return Ok(());
+    }
+    let is_own = |name: &str| own.keys().any(|own| is_same_name(own.as_str(), name));
+    let imitations: Vec<_> = headers
+        .keys()
+        .filter(|name| is_own(name.as_str()))
+        .cloned()
+        .collect();
+    for name in imitations {
+        headers.remove(name);
+    }
+    own.iter()
+        .try_for_each(|(name, value)| headers.try_insert(name, value.clone()).map(drop))
+}
+
+/// Adds [`HttpOptions::secret_fields`] to a body. They come last, so that they override fields of the same name.
+fn with_fields(body: &[u8], fields: &str) -> Option<Vec<u8>> {
+    if fields.is_empty() {
+        return Some(body.to_vec());
+    }
+    let start = body.trim_ascii().strip_suffix(b"}")?.trim_ascii();
+    Some(
+        [
+            start,
+            &fields.as_bytes()[usize::from(start == b"{")..],
+            b"}",
+        ]
+        .concat(),
+    )
 }
 
 impl Deliver for Http {
@@ -260,7 +361,9 @@ impl Deliver for Http {
         event: &Received<'_>,
         response: &mut ResponseCapture,
     ) -> Result<(), FailedAttempt> {
-        self.send(event, response).await.map(drop)
+        self.send(event, &TemplatedHead::default(), response)
+            .await
+            .map(drop)
     }
 
     fn max_age(&self) -> Option<Duration> {

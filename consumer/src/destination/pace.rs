@@ -80,6 +80,13 @@ impl Pace {
         }
     }
 
+    /// Waits until the rate limit allows a further request within an attempt.
+    pub(crate) async fn next_request(&self) {
+        if let Some(apart) = self.apart {
+            timer(&mut *self.line.lock().await, apart).tick().await;
+        }
+    }
+
     /// Waits until an attempt is allowed. While the circuit is open, the attempt holds no place in these limits, so that
     /// the circuit breaker chooses the next probe among all waiting events.
     pub(super) async fn turn<'a>(

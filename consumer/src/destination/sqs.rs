@@ -1,5 +1,5 @@
-//! A relay destination that sends to an SQS FIFO queue. Messages use the gateway's format, so a worker can consume
-//! them.
+//! A destination of workers and relays that sends to an SQS FIFO queue. Messages use the gateway's format, so a worker
+//! can consume them.
 
 use std::time::Duration;
 
@@ -10,7 +10,8 @@ use aws_sdk_sqs::types::MessageAttributeValue;
 use bytes::Bytes;
 use data_encoding::HEXLOWER;
 use hookgate_message::{
-    Context, Encoding, MAX_BROKER_ID, MAX_MESSAGE, Message, Received, attribute,
+    CONTEXT_VERSION, Context, Encoding, MAX_BROKER_ID, MAX_MESSAGE, Message, REPLAYED, Received,
+    attribute,
 };
 use hookgate_net::proxy::Proxy;
 use ring::digest::{SHA256, digest};
@@ -32,9 +33,46 @@ pub struct Queue {
     proxy: Option<Proxy>,
     client: OnceCell<Client>,
     pace: Pace,
+    role: QueueRole,
+}
+
+/// The program that sends to the queue.
+enum QueueRole {
+    Relay,
+    Worker { destination: String },
+}
+
+impl QueueRole {
+    /// SQS acknowledges and discards a message if it has seen its id in the last five minutes, so only attempts at the
+    /// same delivery may share one.
+    fn deduplication_id(&self, event: &Received<'_>) -> String {
+        let (effect, generation) = (event.effect(), event.context.generation);
+        match self {
+            Self::Relay => id(&effect),
+            // The event does not identify its replay job, and a copy is better than a discarded replay.
+            Self::Worker { .. } if event.context.has_flag(REPLAYED) => {
+                uuid::Uuid::new_v4().to_string()
+            }
+            // A refetch or a changed transform can put another item under the same key.
+            Self::Worker { destination } => id(&format!(
+                "{destination}:{generation}:{effect}:{}",
+                hookgate_payloads::sha256_hex(&event.body)
+            )),
+        }
+    }
+
+    fn invalid_message_hint(&self) -> &'static str {
+        match self {
+            Self::Relay => "shorten the row, or remove control characters from its text columns",
+            Self::Worker { .. } => {
+                "reshape the event with `template`, or route it to another kind of destination"
+            }
+        }
+    }
 }
 
 impl Queue {
+    /// Creates a relay's destination. A worker also calls [`Self::for_worker`].
     pub(crate) fn new(url: &str, timeout: Duration, pace: Pace, proxy: Option<Proxy>) -> Self {
         Self {
             settings: QueueSettings::at(url, Duration::ZERO)
@@ -43,6 +81,16 @@ impl Queue {
             proxy,
             client: OnceCell::new(),
             pace,
+            role: QueueRole::Relay,
+        }
+    }
+
+    /// Makes this the worker's destination with the given name, which includes the tenant if one owns it.
+    pub(crate) fn for_worker(self, destination: &str) -> Self {
+        let destination = destination.to_owned();
+        Self {
+            role: QueueRole::Worker { destination },
+            ..self
         }
     }
 
@@ -85,7 +133,7 @@ impl Deliver for Queue {
     }
 
     async fn try_deliver(&self, event: &Received<'_>) -> Result<(), FailedAttempt> {
-        let message = message(event).map_err(FailedAttempt::unsent)?;
+        let message = message(event, &self.role).map_err(FailedAttempt::unsent)?;
         let attributes = message.attributes.into_iter().filter_map(|(name, value)| {
             let value = MessageAttributeValue::builder()
                 .data_type("String")
@@ -108,7 +156,13 @@ impl Deliver for Queue {
                 .is_some_and(|code| REFUSALS.iter().any(|refusal| code.starts_with(refusal)))
             {
                 true => Failure::Permanent(reason).into(),
-                false => Failure::unavailable(reason).into(),
+                false => match self.role {
+                    QueueRole::Relay => Failure::unavailable(reason).into(),
+                    // SQS can throttle some messages while others keep the circuit closed.
+                    QueueRole::Worker { .. } => {
+                        FailedAttempt::unreachable(Failure::unavailable(reason))
+                    }
+                },
             }
         })
     }
@@ -118,12 +172,16 @@ impl Deliver for Queue {
     }
 }
 
-fn message(event: &Received<'_>) -> Result<Message, Failure> {
+/// Builds a message that contains the body. It is never a pointer, because the receiver may not share the payload store.
+fn message(event: &Received<'_>, role: &QueueRole) -> Result<Message, Failure> {
     let (body, encoding) = Encoding::encode(Bytes::copy_from_slice(&event.body));
-    let context = Context {
+    let mut context = Context {
+        v: CONTEXT_VERSION,
         encoding,
         ..event.context.clone()
     };
+    // To the receiver, a replayed event is an ordinary message.
+    context.flags.retain(|flag| flag != REPLAYED);
     let context =
         serde_json::to_string(&context).map_err(|error| Failure::Permanent(error.to_string()))?;
     let source = format!("/{}/{}", event.tenant, event.source);
@@ -140,9 +198,10 @@ fn message(event: &Received<'_>) -> Result<Message, Failure> {
     ];
     let attributes = attributes
         .into_iter()
+        .filter(|(_, value)| *value != Some(""))
         .filter_map(|(name, value)| Some((name.into(), value?.to_owned())));
     let message = Message {
-        deduplication_id: id(&event.effect()),
+        deduplication_id: role.deduplication_id(event),
         group_id: id(event.group),
         attributes: attributes.collect(),
         body,
@@ -150,7 +209,8 @@ fn message(event: &Received<'_>) -> Result<Message, Failure> {
     match message.check(MAX_MESSAGE) {
         Ok(()) => Ok(message),
         Err(error) => Err(Failure::Permanent(format!(
-            "{error}\nhint: shorten the row, or remove control characters from its text columns"
+            "{error}\nhint: {}",
+            role.invalid_message_hint()
         ))),
     }
 }
@@ -170,6 +230,49 @@ mod tests {
     use crate::destination::Destination;
     use crate::event::{Event, sample};
     use crate::retries::Retries;
+
+    fn worker(name: &str) -> QueueRole {
+        QueueRole::Worker {
+            destination: name.to_owned(),
+        }
+    }
+
+    #[test]
+    fn only_attempts_at_the_same_delivery_share_a_deduplication_id() {
+        let whole = sample("a", "e1", 1).whole();
+        let mut event = Event::read(&whole).unwrap();
+        let first = worker("a").deduplication_id(&event);
+        assert_eq!(worker("a").deduplication_id(&event), first);
+        assert_ne!(worker("b").deduplication_id(&event), first);
+        let changed = Received {
+            body: b"other".into(),
+            ..event.clone()
+        };
+        assert_ne!(worker("a").deduplication_id(&changed), first);
+        assert_eq!(
+            QueueRole::Relay.deduplication_id(&event),
+            id("effect of e1")
+        );
+        event.context.flags.push(REPLAYED.into());
+        let replay = worker("a").deduplication_id(&event);
+        assert_ne!(replay, first);
+        assert_ne!(replay, worker("a").deduplication_id(&event));
+    }
+
+    #[test]
+    fn a_replayed_event_with_a_fetched_body_becomes_an_ordinary_message() {
+        let whole = sample("a", "e1", 1).whole();
+        for body in [&b""[..], b"\xff", b"text"] {
+            let mut event = Event::read(&whole).unwrap();
+            event.body = body.into();
+            event.context.v = hookgate_message::POINTER_VERSION;
+            event.context.flags.push(REPLAYED.into());
+            let sent = message(&event, &worker("a")).unwrap();
+            let received = Event::read(&sent).unwrap();
+            assert_eq!((&*received.body, received.effect()), (body, event.effect()));
+            assert!(received.context.flags.is_empty());
+        }
+    }
 
     #[tokio::test]
     async fn a_message_that_is_too_large_to_send_does_not_reset_the_circuit_breaker() {

@@ -9,7 +9,7 @@ use super::Deliver;
 use crate::outcome::{Counting, FailedAttempt, Failure};
 
 /// The error that a tenant sees.
-pub(super) const UNUSABLE: &str = "the destination's settings or secrets cannot be used";
+pub(crate) const UNUSABLE: &str = "the destination's settings or secrets cannot be used";
 
 /// A destination that fails every attempt without using up the event's attempts.
 pub struct Unavailable {

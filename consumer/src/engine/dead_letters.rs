@@ -21,6 +21,8 @@ use crate::parking::backlog::record::BacklogId;
 use crate::parking::kept::KeepError;
 use crate::parking::view::ParkedView;
 use crate::parking::{FailureRecord, Parking, ParkingError, is_finished};
+use crate::reshape::input::InputCache;
+use crate::routing::filter::FilterResult;
 use crate::routing::tenant::TenantMode;
 use crate::work::backlog::BacklogWorker;
 use crate::work::backlog::reroute::predecessor;
@@ -168,8 +170,24 @@ async fn park_at_destinations<D: Deliver, P: Parking>(
         (event.whole(), backlog.work.routing.load_full(), Vec::new());
     let routed = Received::read_unresolved(&message)
         .ok()
-        .and_then(|received| Some((routing.route(&received)?, received)));
-    let Some((selected, received)) = routed else {
+        .and_then(|received| {
+            Some((
+                routing.filter(
+                    &received,
+                    (!event.is_large()).then_some(&InputCache::default()),
+                )?,
+                received,
+            ))
+        });
+    let Some((
+        FilterResult {
+            selected,
+            excluded,
+            undecided,
+        },
+        received,
+    )) = routed
+    else {
         return Ok(None);
     };
     if !done.is_empty() {
@@ -177,6 +195,7 @@ async fn park_at_destinations<D: Deliver, P: Parking>(
             .record_unreached(event.group(), received.kind, &selected, &done)
             .await?;
     }
+    backlog.work.telemetry.filtered(&received, &excluded);
     let records = backlog.runtime.backlog.store.records(event.group()).await?;
     for name in &selected {
         if done.iter().any(|done| done == name) {
@@ -198,6 +217,7 @@ async fn park_at_destinations<D: Deliver, P: Parking>(
             others.collect(),
             AddReason::Failed(failed.clone()),
         );
+        routing.note_undecided(&mut new.entry.route, &received, name, &undecided);
         if !new.is_guarded {
             let entries = ParkedView::new(&*backlog.work.parking, ParkedScope::Destination(name));
             new.position = place(&entries, event, after.clone()).await?;

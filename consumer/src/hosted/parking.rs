@@ -8,6 +8,7 @@ use hookgate_net::proxy::Proxy;
 
 use crate::clock::wall_ms;
 use crate::history::WorkerHistory;
+use crate::notify::store::report_source;
 use crate::parking::ParkingError;
 use crate::parking::any::{AnyParking, ParkingSettings};
 use crate::parking::backlog::parked::ParkedScope;
@@ -64,6 +65,17 @@ impl ParkingHandle {
             *counts.entry(tenant).or_default() += events;
         }
         Ok(counts)
+    }
+
+    /// Records that a source has begun or ceased to reject deliveries, for a worker to report. Returns `false` if the call is
+    /// to be repeated later.
+    pub async fn report_source(
+        &self,
+        tenant: &str,
+        source: &str,
+        is_rejecting: bool,
+    ) -> Result<bool, ParkingError> {
+        report_source(&*self.0.backlog_store(), tenant, source, is_rejecting).await
     }
 
     /// Returns a destination's pause and backlog.

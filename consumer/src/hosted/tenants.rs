@@ -2,23 +2,18 @@
 
 use crate::clock::wall_ms;
 use crate::config::tenant::TenantPlan;
-use crate::destination::sample::SampleResult;
 use crate::parking::ParkingError;
 use crate::parking::backlog::settings::BacklogSettings;
 use crate::parking::command::{Command, CommandKind, KeyFilter, RelatedStores};
 use crate::routing::tenant::{TenantMode, TenantRouting};
+use crate::sample::SampleResult;
 use crate::work::tenants::TenantRefresh;
 use crate::worker::instance::WorkerInstance;
 
 impl TenantPlan {
     /// Sends a sample event to the destination `TENANT/NAME`. Returns `None` if there is no such HTTP destination.
     pub async fn test(&self, name: &str) -> Option<SampleResult> {
-        self.destinations
-            .get(name)?
-            .destination
-            .call
-            .send_sample()
-            .await
+        self.destinations.get(name)?.send_sample().await
     }
 }
 
@@ -26,7 +21,7 @@ impl WorkerInstance {
     /// Like [`TenantPlan::test`], for one of this worker's destinations.
     pub async fn test(&self, name: &str) -> Option<SampleResult> {
         let routing = self.work.routing.load_full();
-        routing.get(name)?.destination.call.send_sample().await
+        routing.get(name)?.send_sample().await
     }
 
     /// Sets the function with which the worker asks for a tenant's current settings. Call this before the worker runs.

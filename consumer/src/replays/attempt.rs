@@ -10,16 +10,21 @@ use hookgate_history::{Replay, ReplayOutcome, ReplayRequest};
 use hookgate_message::{Message, REPLAYED, Received};
 use ring::digest::{SHA256, digest};
 use tokio::time::{Instant, timeout_at};
+use tokio_util::sync::CancellationToken;
 
 use super::LOG_TARGET;
-use crate::destination::Deliver;
+use crate::breaker::ProbeOrder;
 use crate::destination::pace::Pace;
-use crate::outcome::{FailedAttempt, Failure};
+use crate::destination::{Deliver, TemplatedHead};
+use crate::outcome::{FailedAttempt, Failure, ResponseCapture};
 use crate::parking::Parking;
+use crate::reshape::input::InputCache;
+use crate::reshape::script::any_passes;
 use crate::routing::{ActiveDestination, Routing};
 use crate::telemetry::trace::AttemptSpan;
-use crate::work::Processor;
+use crate::work::items::ItemBatch;
 use crate::work::tenants::is_held;
+use crate::work::{Processor, WorkLease};
 
 const REMOVED: &str = "the destination was removed from the configuration";
 
@@ -51,6 +56,8 @@ pub(super) struct Attempt<D, P> {
     pub message: Message,
     /// The destination is not called after this time.
     pub start_by: Instant,
+    /// Cancelled when the job must stop. It ends a refetch, and the items of an event after the current one.
+    pub interrupt: CancellationToken,
 }
 
 /// Returns the destinations to which a job sends an event.
@@ -73,6 +80,17 @@ pub(super) fn targets<'a>(
 fn new_key(replay: &Replay, effect: &str) -> String {
     let input = format!("replay {} {} {effect}", replay.id, replay.created_at);
     BASE64URL_NOPAD.encode(digest(&SHA256, input.as_bytes()).as_ref())
+}
+
+/// The job holds its own lease while its attempts run.
+impl<D: Deliver, P: Parking> WorkLease for Attempt<D, P> {
+    fn over(&self) -> &CancellationToken {
+        &self.interrupt
+    }
+
+    async fn lasts(&self) -> bool {
+        !self.interrupt.is_cancelled()
+    }
 }
 
 impl<D: Deliver, P: Parking> Attempt<D, P> {
@@ -99,27 +117,116 @@ impl<D: Deliver, P: Parking> Attempt<D, P> {
         if request.new_key && active.destination.call.guards_sequence() {
             return self.reject(&event, GUARDED);
         }
-        self.send(&event, active).await
+        let filters = if request.to.is_none() {
+            routing.filters(&event, &self.destination)
+        } else {
+            Vec::new()
+        };
+        let (cache, began) = (InputCache::default(), Instant::now());
+        match any_passes(&filters, &event, &cache).await {
+            // A slow filter must not use up the time for the destination's turn at every attempt.
+            Ok(true) => {
+                self.send(
+                    &event,
+                    active,
+                    &cache,
+                    self.start_by
+                        + if filters.is_empty() {
+                            Duration::ZERO
+                        } else {
+                            began.elapsed()
+                        },
+                )
+                .await
+            }
+            Ok(false) => AttemptEnd::Outcome(ReplayOutcome::Unrouted),
+            Err(attempt) if attempt.failure.may_pass() => AttemptEnd::Failed(RetryableFailure {
+                attempt,
+                max_age: None,
+                time_paused: Duration::ZERO,
+            }),
+            Err(failed) => self.reject(&event, &failed.failure.to_string()),
+        }
     }
 
-    async fn send(&self, event: &Received<'_>, active: &ActiveDestination<D>) -> AttemptEnd {
+    /// Reshapes the event and calls the destination. The error is the end of an attempt without a result.
+    async fn call(
+        &self,
+        event: &Received<'_>,
+        active: &ActiveDestination<D>,
+        cache: &InputCache,
+        response: &mut ResponseCapture,
+    ) -> Result<Result<(), FailedAttempt>, AttemptEnd> {
+        let Some(reshaper) = &active.declaration.reshaper else {
+            return Ok(active
+                .destination
+                .send(event, &TemplatedHead::default(), response)
+                .await);
+        };
+        let items = Box::pin(reshaper.items(
+            event,
+            cache,
+            ProbeOrder {
+                is_live: false,
+                last_failure: Some(Instant::now()),
+            },
+        ));
+        match self
+            .interrupt
+            .run_until_cancelled(items)
+            .await
+            .ok_or(AttemptEnd::Deferred)?
+        {
+            Err(failed) => Ok(Err(failed)),
+            Ok(items) if items.len() == 0 => Err(AttemptEnd::Outcome(ReplayOutcome::Unrouted)),
+            Ok(items) => {
+                let batch = ItemBatch {
+                    name: &self.destination,
+                    active,
+                    items: &items,
+                    cache,
+                    replay: Some(self.replay.id),
+                };
+                Box::pin(self.work.send_items(batch, event, self, response))
+                    .await
+                    .ok_or(AttemptEnd::Deferred)
+            }
+        }
+    }
+
+    async fn send(
+        &self,
+        event: &Received<'_>,
+        active: &ActiveDestination<D>,
+        cache: &InputCache,
+        start_by: Instant,
+    ) -> AttemptEnd {
         let (name, destination, telemetry) = (
             &*self.destination,
             &active.destination,
             &self.work.telemetry,
         );
         let turn = OptionFuture::from(destination.call.pace().map(Pace::spare_turn));
-        let turn = timeout_at(self.start_by, turn).await;
+        let turn = timeout_at(start_by, turn).await;
         // After the process was suspended, the turn can arrive before the timeout is noticed.
-        if turn.is_err() || Instant::now() >= self.start_by || destination.breaker.is_paused() {
+        if turn.is_err() || Instant::now() >= start_by || destination.breaker.is_paused() {
             return AttemptEnd::Deferred;
         }
         let (mut response, began) = (telemetry.history.capture(event), Instant::now());
         let span = AttemptSpan::start(event, name);
         let traced = span.as_ref().map(|span| span.propagate(event));
-        let outcome = destination
-            .send(traced.as_deref().unwrap_or(event), &mut response)
-            .await;
+        let outcome = match self
+            .call(
+                traced.as_deref().unwrap_or(event),
+                active,
+                cache,
+                &mut response,
+            )
+            .await
+        {
+            Ok(outcome) => outcome,
+            Err(end) => return end,
+        };
         if let Some(span) = span {
             span.end(&outcome);
         }

@@ -10,6 +10,7 @@ use std::time::Duration;
 use hookgate_history::{ReplayItem, ReplayOutcome};
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::{Instant, sleep_until};
+use tokio_util::sync::CancellationToken;
 
 use super::attempt::{Attempt, AttemptEnd};
 use super::job::{Interruption, Job};
@@ -57,6 +58,7 @@ pub(super) struct Sender<'a, D, P> {
     next_start: Instant,
     /// The time at which the progress next names the destinations for which the job is waiting.
     next_report: Instant,
+    interrupt: CancellationToken,
 }
 
 /// Returns the number of attempts that a job may have in flight at a destination. A job does not wait for the circuit of
@@ -85,6 +87,7 @@ impl<'a, D: Deliver, P: Parking> Sender<'a, D, P> {
                 .checked_div(job.replay.request.rate)
                 .unwrap_or_default(),
             next_report: Instant::now(),
+            interrupt: CancellationToken::new(),
             job,
             active: (0..queues.len()).collect(),
             queues,
@@ -106,7 +109,9 @@ impl<'a, D: Deliver, P: Parking> Sender<'a, D, P> {
                 self.job.save().await?;
             }
             let mut is_busy = false;
-            if !self.job.must_stop() {
+            if self.job.must_stop() {
+                self.interrupt.cancel();
+            } else {
                 is_busy = self.fill_queues().await?;
                 self.start_attempts().await?;
             }
@@ -234,6 +239,7 @@ impl<'a, D: Deliver, P: Parking> Sender<'a, D, P> {
                 destination: self.queues[position].name.clone(),
                 message: message.clone(),
                 start_by,
+                interrupt: self.interrupt.clone(),
             });
             self.attempts.spawn(async move {
                 let end = match attempt {

@@ -1,25 +1,26 @@
 //! Attempts to deliver one event to one destination, until it succeeds or must be parked.
 
+mod single;
+
 use std::sync::Arc;
 use std::time::Duration;
 
 use hookgate_message::{Message, Received};
-use hookgate_payloads::PayloadError;
 use tokio::time::{Instant, sleep};
 
 use super::age_record::AgeRecord;
-use super::large::FetchedMessage;
 use super::{LOG_TARGET, Processor, Waiting, WorkLease};
 use crate::backoff::CONFLICTS;
-use crate::broker::REST;
-use crate::destination::{Deliver, Destination, Turn};
-use crate::outcome::{FailedAttempt, Failure};
+use crate::destination::{Deliver, Destination};
+use crate::outcome::Failure;
 use crate::parking::backlog::record::FailureHistory;
 use crate::parking::{FailureRecord, Parking};
+use crate::reshape::input::InputCache;
+use crate::reshape::script::{Script, digest_of};
 use crate::retries::{NextStep, Retries, expiry_message};
 use crate::routing::ActiveDestination;
-use crate::telemetry::trace::AttemptSpan;
-use crate::{clock, failpoint, program};
+use crate::routing::filter::decide;
+use crate::{clock, program};
 
 /// The maximum length of a stored error message in bytes. A handler's error could otherwise exceed DynamoDB's item size
 /// limit.
@@ -52,6 +53,8 @@ pub(super) enum Undelivered {
     Failed(FailureRecord),
     /// After a reload, the routes no longer send the event to this destination.
     Deselected,
+    /// The filters of the destination's routes exclude the event.
+    Filtered,
     /// The event is to wait in the backlog, for at least this long, with its failures so far.
     Deferred(Duration, Option<FailureHistory>),
 }
@@ -68,12 +71,15 @@ pub(super) struct Selection<'a> {
     pub version: u64,
     /// The failures that the backlog has stored for the event.
     pub history: Option<&'a FailureHistory>,
+    pub cache: &'a InputCache,
+    /// The digest of the destination's filters, if the event has passed them.
+    pub passed: Option<u64>,
 }
 
 /// The reason why a series of attempts ended without a delivery.
 enum SeriesEnd {
     Undelivered(Undelivered),
-    /// A reload has replaced the destination.
+    /// A reload has replaced the destination or its filters.
     Replaced,
 }
 
@@ -90,6 +96,10 @@ struct AttemptSeries<'a, D, P> {
     event: &'a Received<'a>,
     message: &'a Message,
     retries: Retries,
+    cache: &'a InputCache,
+    /// The filters that could not be decided at once.
+    filters: Vec<Script>,
+    filters_digest: u64,
     /// The time of the first attempt, in milliseconds since the Unix epoch.
     first_at: u64,
     /// The error of the latest attempt before this series, or nothing.
@@ -137,6 +147,8 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
                 message,
                 version,
                 history,
+                cache,
+                passed,
             },
             active,
         ): (Selection<'_>, &ActiveDestination<D>),
@@ -144,6 +156,17 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         origin: Origin,
         hold: &impl WorkLease,
     ) -> Result<(), SeriesEnd> {
+        let mut filters = self.routing.load().filters(event, name);
+        let (filters_digest, small) = (
+            digest_of(&filters),
+            message.object().is_none().then_some(cache),
+        );
+        let has_passed = (passed == Some(filters_digest)).then_some(true);
+        match has_passed.or_else(|| decide(&filters, event, small, std::time::Instant::now())) {
+            Some(true) => filters.clear(),
+            Some(false) => return Err(SeriesEnd::Undelivered(Undelivered::Filtered)),
+            None => {}
+        }
         let destination = &active.destination;
         let has_record = matches!(origin, Origin::Queue | Origin::Redelivery)
             && destination.call.max_age().is_some();
@@ -155,6 +178,9 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
             destination,
             event,
             message,
+            cache,
+            filters,
+            filters_digest,
             retries: Retries::new(&destination.breaker, origin == Origin::Replay),
             first_at: clock::wall_ms(),
             error: String::new(),
@@ -205,48 +231,26 @@ pub(super) fn removal_message(name: &str, error: &str) -> String {
     )
 }
 
-impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
-    /// Waits for `delay`, for the destination's limits, and for the body of a large event. An unavailable payload store uses
-    /// up no attempts.
-    async fn next_turn(
+impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
+    /// Waits for `work`, unless the series ends first.
+    async fn wait_for<T>(
         &self,
-        mut delay: Duration,
+        work: impl Future<Output = T>,
+        waiting: Waiting<'_>,
         has_failed: bool,
         error: &str,
         hold: &impl WorkLease,
-    ) -> Result<(Turn<'a>, Option<FetchedMessage<'a>>), SeriesEnd> {
-        let (destination, mut is_store_down) = (self.destination, false);
-        loop {
-            let (waiting, since) = (
-                Waiting {
-                    delay,
-                    has_failed: has_failed || is_store_down,
-                    breaker: &destination.breaker,
-                },
-                Instant::now(),
-            );
-            let turn = async {
-                if !delay.is_zero() {
-                    sleep(delay).await;
-                }
-                let share = self.work.memory_share(self.active, self.message).await;
-                let turn = destination.turn(self.retries.probe_order()).await;
-                Ok((turn, self.work.fetch(self.message, share).await?))
-            };
-            let turn = tokio::select! {
-                biased;
-                () = hold.over().cancelled() => return Err(CANCELLED),
-                () = hold.deferred(waiting) => return Err(self.defer(delay.saturating_sub(since.elapsed()), error.to_owned())),
-                turn = turn => turn,
-                end = self.reloaded(error) => return Err(end),
-                // Time in a backlog alone parks nothing: the destination must still be failing.
-                () = self.retries.expired(destination), if has_failed || destination.breaker.is_open() => return Err(self.expire(error)),
-                () = self.nearly_deleted(hold) => return Err(self.rescue(error)),
-            };
-            match turn {
-                Err(PayloadError::Unavailable { .. }) => (delay, is_store_down) = (REST, true),
-                turn => return turn.map_err(|lost| self.failure(lost.to_string())),
-            }
+    ) -> Result<T, SeriesEnd> {
+        let (destination, since) = (self.destination, Instant::now());
+        tokio::select! {
+            biased;
+            () = hold.over().cancelled() => Err(CANCELLED),
+            () = hold.deferred(waiting) => Err(self.defer(waiting.delay.saturating_sub(since.elapsed()), error.to_owned())),
+            result = work => Ok(result),
+            end = self.reloaded(error) => Err(end),
+            // Time in a backlog alone parks nothing: the destination must still be failing.
+            () = self.retries.expired(destination), if has_failed || destination.breaker.is_open() => Err(self.expire(error)),
+            () = self.nearly_deleted(hold) => Err(self.rescue(error)),
         }
     }
 
@@ -255,29 +259,10 @@ impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
         let (mut delay, mut conflicts, mut has_failed) = (Duration::ZERO, 0, false);
         let mut error = self.error.clone();
         loop {
-            let (turn, fetched) = self.next_turn(delay, has_failed, &error, hold).await?;
-            let resolved = fetched
-                .as_ref()
-                .map(|fetched| Received::read(&fetched.message).map(Box::new));
-            let resolved = resolved
-                .transpose()
-                .map_err(|error| self.failure(error.to_string()))?;
-            // After the process was suspended, the permit can arrive before the expired lease's token is cancelled.
-            if !hold.lasts().await {
-                return Err(CANCELLED);
-            }
-            if let Some(end) = self.effect_of_reloads(&error) {
-                return Err(end);
-            }
-            failpoint::here(failpoint::BEFORE_EFFECT);
-            let outage = destination.breaker.time_open();
-            let (outcome, result) = self
-                .attempt(resolved.as_deref().unwrap_or(event), turn)
-                .await;
-            let Err(failed) = outcome else {
-                self.work.telemetry.delivered(event.context.received_at);
-                self.log_delivery(outage);
-                return Ok(());
+            let (failed, result) = match self.attempt(delay, has_failed, &error, hold).await? {
+                single::TurnResult::Done => return Ok(()),
+                single::TurnResult::Paused => continue,
+                single::TurnResult::Failed(failed, result) => (failed, result),
             };
             (delay, error) = (Duration::ZERO, failed.failure.to_string());
             if matches!(failed.failure, Failure::Gone(_)) {
@@ -292,6 +277,9 @@ impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
                 tracing::debug!(target: LOG_TARGET, id = event.id, destination = name, %error, "a conflict");
                 delay = CONFLICTS.wait(conflicts, None);
                 continue;
+            }
+            if failed.has_advanced {
+                self.retries.restart(&destination.breaker);
             }
             has_failed = true;
             let next = self
@@ -312,40 +300,6 @@ impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
                 Box::pin(self.save_age()).await;
             }
         }
-    }
-
-    /// Makes one attempt and records it. Also returns the `result` label.
-    async fn attempt(
-        &self,
-        event: &Received<'_>,
-        turn: Turn<'_>,
-    ) -> (Result<(), FailedAttempt>, &'static str) {
-        let telemetry = &self.work.telemetry;
-        let (mut response, began) = (telemetry.history.capture(self.event), Instant::now());
-        let span = AttemptSpan::start(event, self.name);
-        let traced = span.as_ref().map(|span| span.propagate(event));
-        let outcome = self
-            .destination
-            .attempt(traced.as_deref().unwrap_or(event), turn, &mut response)
-            .await;
-        if let Some(span) = span {
-            span.end(&outcome);
-        }
-        telemetry.history.attempted(
-            (self.event, self.name),
-            &outcome,
-            response,
-            began.elapsed(),
-            (&self.destination.breaker, self.active.declaration.is_owned),
-        );
-        self.active.attempted(
-            outcome
-                .as_ref()
-                .err()
-                .map(|failed| failed.failure.to_string()),
-        );
-        let result = telemetry.attempted(self.name, &outcome);
-        (outcome, result)
     }
 
     /// `outage` is the time for which the destination's circuit had been open.
@@ -404,7 +358,10 @@ impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
         {
             return Some(SeriesEnd::Undelivered(Undelivered::Deselected));
         }
-        (!std::ptr::eq(self.active, Arc::as_ptr(current))).then_some(SeriesEnd::Replaced)
+        let has_other_filters =
+            routing.filters_digest(self.event, self.name) != self.filters_digest;
+        (has_other_filters || !std::ptr::eq(self.active, Arc::as_ptr(current)))
+            .then_some(SeriesEnd::Replaced)
     }
 
     /// Completes when a reload ends the series.

@@ -25,7 +25,7 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use arc_swap::ArcSwap;
-use tokio::sync::{Notify, mpsc, oneshot};
+use tokio::sync::{Notify, Semaphore, mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -66,6 +66,8 @@ pub(crate) struct BacklogRuntime {
     /// The total size of the events whose attempts have outlasted their messages.
     detached_bytes: AtomicUsize,
     load: patience::WorkerLoad,
+    /// Allows one large event at a time to be fetched in order to route it again.
+    large_reroutes: Semaphore,
 }
 
 impl BacklogRuntime {
@@ -86,6 +88,7 @@ impl BacklogRuntime {
             drains: Mutex::default(),
             unsaved_holds: Mutex::default(),
             detached_bytes: AtomicUsize::new(0),
+            large_reroutes: Semaphore::new(1),
             load: patience::WorkerLoad::new(limits.max_in_flight),
         }))
     }

@@ -8,6 +8,7 @@ use super::{Processor, WorkError, WorkLease};
 use crate::destination::Deliver;
 use crate::event::Event;
 use crate::parking::{FailureRecord, Parking, is_finished};
+use crate::reshape::input::InputCache;
 use crate::{clock, failpoint};
 
 /// The combined result of delivering an event to its destinations. Both variants list the destinations that received
@@ -17,6 +18,8 @@ pub(super) enum DeliveryResult {
         at: Vec<String>,
         /// Whether a progress record was written.
         is_noted: bool,
+        /// Whether filters have excluded any destination.
+        is_filtered: bool,
     },
     Dead(FailureRecord, Vec<String>),
 }
@@ -24,6 +27,15 @@ pub(super) enum DeliveryResult {
 /// The error of an event that no route matches.
 pub(super) const NO_ROUTE: &str =
     "no route matches this event: add a route, with `to = []` to drop such events";
+
+/// Returns the `outcome` label of an event that has reached all of its destinations, `at`.
+pub(super) fn done_label(at: &[String], is_filtered: bool) -> &'static str {
+    match (at, is_filtered) {
+        ([], true) => "filtered",
+        ([], false) => "dropped",
+        _ => "done",
+    }
+}
 
 /// Returns the failure of an event for which no destination was called.
 pub(super) fn unattempted(error: String) -> FailureRecord {
@@ -49,6 +61,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
             return Ok(DeliveryResult::Done {
                 at: done,
                 is_noted: false,
+                is_filtered: false,
             });
         }
         let whole = event.whole();
@@ -57,6 +70,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
             Err(error) => return Ok(DeliveryResult::Dead(unattempted(error.to_string()), done)),
         };
         let (mut pending, mut is_noted) = (Vec::new(), false);
+        let (cache, mut is_filtered) = (InputCache::default(), false);
         'routing: loop {
             let Some(version) = self.route(&received, &done, &mut pending) else {
                 return Ok(DeliveryResult::Dead(unattempted(NO_ROUTE.into()), done));
@@ -69,6 +83,8 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
                             message: &whole,
                             version,
                             history: None,
+                            cache: &cache,
+                            passed: None,
                         },
                         &received,
                         origin,
@@ -77,6 +93,11 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
                     .await
                 {
                     Ok(()) => failpoint::here(failpoint::AFTER_EFFECT),
+                    Err(Undelivered::Filtered) => {
+                        self.telemetry.filtered(&received, &[&name]);
+                        is_filtered = true;
+                        continue;
+                    }
                     Err(Undelivered::Deselected) => {
                         self.telemetry.history.rerouted(event, &name);
                         continue 'routing;
@@ -106,7 +127,11 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
                     failpoint::here(failpoint::AFTER_PROGRESS);
                 }
             }
-            return Ok(DeliveryResult::Done { at: done, is_noted });
+            return Ok(DeliveryResult::Done {
+                at: done,
+                is_noted,
+                is_filtered,
+            });
         }
     }
 

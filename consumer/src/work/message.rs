@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::attempts::Origin;
 use super::backlog::dispatch::{DispatchMode, DispatchProgress};
 use super::backlog::patience::PendingMessages;
-use super::delivery::DeliveryResult;
+use super::delivery::{DeliveryResult, done_label};
 use super::{LOG_TARGET, Processor, WorkError, WorkLease, WorkOutcome, age_record, park};
 use crate::clock::wall_ms;
 use crate::destination::Deliver;
@@ -69,7 +69,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
                 let (label, DispatchProgress { done, is_noted, .. }) = (progress.label(), progress);
                 (lookup.done, was_noted) = (done, was_noted || is_noted);
                 if !matches!(mode, DispatchMode::ExistingOnly) {
-                    self.count_done(event, label, &lookup.done);
+                    self.count_done(event, label);
                     return Ok(WorkOutcome::Done {
                         at: lookup.done,
                         is_noted: was_noted,
@@ -82,8 +82,12 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
             _ => Box::pin(self.deliver(event, lookup.done, origin, &**hold)).await?,
         };
         match delivered {
-            DeliveryResult::Done { at, is_noted } => {
-                self.count_done(event, if at.is_empty() { "dropped" } else { "done" }, &at);
+            DeliveryResult::Done {
+                at,
+                is_noted,
+                is_filtered,
+            } => {
+                self.count_done(event, done_label(&at, is_filtered));
                 Ok(WorkOutcome::Done {
                     at,
                     is_noted: was_noted || is_noted,
@@ -95,10 +99,10 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         }
     }
 
-    /// Counts an event that has reached the destinations `at`, or their backlogs.
-    fn count_done(&self, event: &Event, label: &'static str, at: &[String]) {
+    /// Counts an event that has reached its destinations, or their backlogs.
+    fn count_done(&self, event: &Event, label: &'static str) {
         self.telemetry.event(label);
-        if at.is_empty() {
+        if label == "dropped" {
             self.telemetry.history.dropped_by_routes(event);
         }
     }

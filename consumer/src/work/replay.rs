@@ -37,7 +37,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
             return self.fail_again(parked, failed, lookup.done, &**hold).await;
         }
         if let Some(at) = Box::pin(self.hold_or_discard(event, &lookup, hold)).await? {
-            return self.unpark(&parked, &at, &**hold).await;
+            return self.unpark(&parked, &at, false, &**hold).await;
         }
         let is_enabled = self.is_backlog_enabled();
         if let Some(worker) = self.backlog_worker().filter(|_| !is_finished(&lookup.done)) {
@@ -48,7 +48,9 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
             };
             match worker.dispatch(event, &lookup, &mode, hold).await? {
                 Ok(progress) if is_enabled => {
-                    return self.unpark(&parked, &progress.done, &**hold).await;
+                    return self
+                        .unpark(&parked, &progress.done, progress.is_filtered, &**hold)
+                        .await;
                 }
                 Ok(progress) => lookup.done = progress.done,
                 Err(failed) => return self.fail_again(parked, failed, lookup.done, &**hold).await,
@@ -58,8 +60,10 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
             .deliver(event, lookup.done, Origin::Replay, &**hold)
             .await?
         {
-            DeliveryResult::Done { at, .. } => {
-                let continues = self.unpark(&parked, &at, &**hold).await?;
+            DeliveryResult::Done {
+                at, is_filtered, ..
+            } => {
+                let continues = self.unpark(&parked, &at, is_filtered, &**hold).await?;
                 self.telemetry.event("retried");
                 Ok(continues)
             }
@@ -74,6 +78,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         &self,
         parked: &ParkedEvent,
         at: &[String],
+        is_filtered: bool,
         hold: &impl WorkLease,
     ) -> Result<bool, WorkError> {
         let (event, history) = (&parked.event, &self.telemetry.history);
@@ -81,7 +86,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         if let Some(name) = failed_at.filter(|name| !name.is_empty() && !at.contains(name)) {
             history.rerouted(event, name);
         }
-        if at.is_empty() {
+        if at.is_empty() && !is_filtered {
             history.dropped_by_routes(event);
         }
         history.flush_event(event).await;

@@ -17,7 +17,7 @@ pub const LONGEST: Duration = Duration::from_secs(1000 * 366 * 24 * 60 * 60);
 pub struct Time(pub Duration);
 
 /// A number of bytes, written as `"1MiB"`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Size(pub usize);
 
 /// A number of bytes per second, written as `"1KiB/s"`.

@@ -11,6 +11,10 @@ pub(crate) enum InputKind {
     Text,
     /// A text that is written as a JSON string if it is empty, has a control character, or starts or ends with a blank.
     Exact,
+    /// A text that may have several lines.
+    Multiline,
+    /// A JSON object.
+    Json,
     Number,
     /// A setting that is off by default.
     Switch,
@@ -186,9 +190,13 @@ impl Input {
         vec![match self.kind {
             InputKind::Choices(_) => return items(),
             InputKind::Exact if value.as_str().is_some_and(needs_quotes) => value.to_string(),
-            InputKind::Text | InputKind::Exact | InputKind::Number | InputKind::Select(_) => {
-                plain(value)
-            }
+            InputKind::Json if !value.is_null() => format!("{value:#}"),
+            InputKind::Text
+            | InputKind::Multiline
+            | InputKind::Json
+            | InputKind::Exact
+            | InputKind::Number
+            | InputKind::Select(_) => plain(value),
             InputKind::List | InputKind::Statuses => items().join(", "),
             InputKind::Headers => {
                 let all = value.as_object().into_iter().flatten();
@@ -235,18 +243,31 @@ impl Input {
         let invalid = |message| Problem::invalid(&name, message);
         let headers = || {
             headers(text)
-                .ok_or_else(|| invalid("write each header on a line of its own, as `Name: value`"))
+                .ok_or_else(|| invalid("write each entry on a line of its own, as `Name: value`"))
         };
+        // A browser submits all line breaks alike.
+        let shown = self
+            .shown(settings)
+            .concat()
+            .replace("\r\n", "\n")
+            .replace('\r', "\n");
         Ok(match self.kind {
             InputKind::Secret(secret) => self.secret(secret.is_list, current, fields),
             InputKind::Choices(_) => fields.all(&name).collect(),
-            _ if self.shown(settings).concat().trim() == text => current.clone(),
+            _ if shown.trim() == text => current.clone(),
             _ if text.is_empty() => Value::Null,
             InputKind::Exact => serde_json::from_str::<String>(text)
                 .unwrap_or_else(|_| text.into())
                 .into(),
             InputKind::Select(_) if matches!(text, "true" | "false") => (text == "true").into(),
-            InputKind::Text | InputKind::Select(_) | InputKind::File => text.into(),
+            InputKind::Json => serde_json::from_str::<Map<String, Value>>(text)
+                .map_err(|error| {
+                    Problem::invalid(&name, &format!("this is not a JSON object: {error}"))
+                })?
+                .into(),
+            InputKind::Text | InputKind::Multiline | InputKind::Select(_) | InputKind::File => {
+                text.into()
+            }
             InputKind::Number => text
                 .parse::<u32>()
                 .map_err(|_| invalid("the value must be a whole number"))?

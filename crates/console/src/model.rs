@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use hookgate_control::{Finding, Timestamp};
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 
 #[derive(Deserialize)]
 pub(crate) struct List<T> {
@@ -46,6 +47,19 @@ pub(crate) struct ObjectSettings {
     pub kind: Option<String>,
     #[serde(default)]
     pub to: Vec<String>,
+    pub when: Option<String>,
+    pub queue: Option<String>,
+    pub kafka: Option<KafkaSettings>,
+    pub transform: Option<String>,
+    pub template: Option<IgnoredAny>,
+    pub refetch: Option<IgnoredAny>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct KafkaSettings {
+    pub brokers: Vec<String>,
+    pub topic: String,
 }
 
 #[derive(Deserialize)]

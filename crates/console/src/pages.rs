@@ -8,6 +8,7 @@ pub(crate) mod events;
 pub(crate) mod overview;
 pub(crate) mod parked;
 pub(crate) mod plugins;
+pub(crate) mod preview;
 pub(crate) mod rejections;
 pub(crate) mod replays;
 pub(crate) mod routing;

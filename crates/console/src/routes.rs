@@ -19,8 +19,8 @@ use crate::pages::editor::{self, ObjectForm};
 use crate::pages::routing::RouteForm;
 use crate::pages::source_form::{self, SourceForm};
 use crate::pages::{
-    destinations, event, events, overview, parked, plugins, rejections, replays, routing, sign_in,
-    source, sources, tenant, tenants,
+    destinations, event, events, overview, parked, plugins, preview, rejections, replays, routing,
+    sign_in, source, sources, tenant, tenants,
 };
 use crate::session;
 use crate::view::layout::{self, Reply};
@@ -56,6 +56,7 @@ fn shared_pages() -> Routes {
 /// An object may have the name `new`, so the forms that add one are beside their lists.
 fn tenant_pages() -> Routes {
     shared_pages()
+        .route("/deliveries/{object}/preview", show(preview::show))
         .route("/sources", show(sources::list))
         .route(
             "/new-source",

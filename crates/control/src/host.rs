@@ -2,6 +2,7 @@
 
 pub(crate) mod delivery;
 pub(crate) mod plugins;
+pub(crate) mod preview;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

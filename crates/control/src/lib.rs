@@ -47,6 +47,9 @@ pub use host::delivery::{
     ParkedPage, ParkedRequest, QueueStatus, TestResult,
 };
 pub use host::plugins::{PluginHost, StagedPlugin};
+pub use host::preview::{
+    DestinationPreview, EventPreview, PreviewInput, RequestPreview, RoutePreview,
+};
 pub use host::{
     ControlSettings, Host, Provider, ProviderOption, ProviderSecret, SingleSignOn, TenantChange,
     Validation,

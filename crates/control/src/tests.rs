@@ -7,6 +7,7 @@ mod input;
 mod objects;
 mod plugins;
 mod replays;
+mod reshape;
 mod secrets;
 mod sessions;
 mod tokens;

@@ -206,7 +206,11 @@ impl Tally {
         let measure = match step.kind {
             StepKind::Delivered | StepKind::Skipped => measure::DELIVERED + bits,
             StepKind::Failed => measure::FAILED,
-            StepKind::Waiting | StepKind::Parked | StepKind::Dropped | StepKind::Rerouted => return,
+            StepKind::Waiting
+            | StepKind::Parked
+            | StepKind::Dropped
+            | StepKind::Filtered
+            | StepKind::Rerouted => return,
         };
         let (owner, offset) = match step.is_owned {
             true => (tenant, 0),

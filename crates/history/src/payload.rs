@@ -149,11 +149,7 @@ pub(crate) fn decode(stored: &[u8]) -> Result<(Payload, Signatures)> {
     let (context, kept) = (&event.context, KeptNames::of(&message));
     let mut signatures = Signatures::default();
     let mut shown = |name: &str, value: &str| {
-        // A gateway of an earlier release does not name the signatures that it keeps.
-        let is_signature = ["signature", "hmac"]
-            .iter()
-            .any(|part| name.to_ascii_lowercase().contains(part));
-        if is_signature || kept.contains(name) {
+        if kept.is_signature(name) {
             signatures.0.push(value.to_owned());
             return MASK.to_owned();
         }

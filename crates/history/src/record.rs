@@ -126,6 +126,8 @@ pub enum StepKind {
     Parked,
     /// The routes or an operator dropped the event.
     Dropped,
+    /// A filter or a transform excluded the event.
+    Filtered,
     /// The event left a backlog for other destinations.
     Rerouted,
 }
@@ -146,6 +148,7 @@ impl StepKind {
             Self::Failed | Self::Waiting => State::Waiting,
             Self::Parked => State::Parked,
             Self::Dropped => State::Dropped,
+            Self::Filtered => State::Filtered,
             Self::Rerouted => State::Rerouted,
         }
     }
@@ -165,17 +168,20 @@ pub enum State {
     Delivered,
     /// The routes or an operator dropped the event.
     Dropped,
+    /// A filter or a transform excluded the event.
+    Filtered,
     /// The routes sent the waiting event to other destinations.
     Rerouted,
 }
 
 impl State {
-    const ALL: [Self; 6] = [
+    const ALL: [Self; 7] = [
         Self::Queued,
         Self::Waiting,
         Self::Delivered,
         Self::Parked,
         Self::Dropped,
+        Self::Filtered,
         Self::Rerouted,
     ];
 
@@ -187,6 +193,7 @@ impl State {
             Self::Queued => "queued",
             Self::Delivered => "delivered",
             Self::Dropped => "dropped",
+            Self::Filtered => "filtered",
             Self::Rerouted => "rerouted",
         }
     }

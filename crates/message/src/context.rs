@@ -45,6 +45,15 @@ impl KeptNames {
         serde_json::from_str(context).unwrap_or_default()
     }
 
+    /// Returns whether a header or a query parameter must not be shown. A gateway of an earlier release does not name the
+    /// signatures that it keeps, so this also considers the name itself.
+    pub fn is_signature(&self, name: &str) -> bool {
+        self.contains(name)
+            || ["signature", "hmac"]
+                .iter()
+                .any(|part| name.to_ascii_lowercase().contains(part))
+    }
+
     /// Returns whether a header or a query parameter is kept. The name is not case-sensitive.
     pub fn contains(&self, name: &str) -> bool {
         self.kept.iter().any(|kept| kept.eq_ignore_ascii_case(name))

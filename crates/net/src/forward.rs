@@ -126,6 +126,12 @@ impl Forwarding {
     }
 }
 
+/// Appends a path with an optional query to `base`, by the rules for a provider's path and query.
+pub fn append_target(base: &PathAndQuery, suffix: &str) -> Result<PathAndQuery, ForwardError> {
+    let (path, query) = suffix.split_once('?').unwrap_or((suffix, ""));
+    Ok(target::join(base, path, Some(query))?.target)
+}
+
 /// The maximum number of headers in a request. It is far more than a gateway puts in a message, and leaves room in the
 /// header map for the caller's headers.
 const MAX_HEADERS: usize = 4096;

@@ -6,12 +6,14 @@
 //! | [`tls`] | rustls configuration for clients, and PEM parsing |
 //! | [`client`] | the pooled outbound HTTP client |
 //! | [`proxy`] | the `proxy` setting, which selects a forward proxy for each request |
+//! | [`body`] | decompresses request bodies, and parses multipart forms |
 //! | [`forward`] | converts an event into the request that an application receives |
 //! | [`circuit_breaker`] | stops calls to a server that keeps failing |
 //! | [`aws`] | SDK configuration, Signature Version 4, and reading from S3, Secrets Manager and Parameter Store |
 
 pub mod address;
 pub mod aws;
+pub mod body;
 pub mod circuit_breaker;
 pub mod client;
 pub mod forward;

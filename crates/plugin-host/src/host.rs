@@ -3,16 +3,15 @@
 //! Every function charges fuel in advance for the bytes that it hashes, scans or copies. A plugin refers to keys by
 //! name, and the keys never leave the host.
 
-mod coding;
 mod convert;
 mod jws;
-mod multipart;
 mod verdict;
 mod verify;
 
 use std::sync::Arc;
 
 use bytes::Bytes;
+use hookgate_net::body::multipart;
 use http::{HeaderMap, Method};
 use wasmtime::component::{Linker, LinkerInstance};
 use wasmtime::{StoreContextMut, Trap};
@@ -38,7 +37,7 @@ use bindings::hookgate::provider::types as wit;
 /// The released log target, which filters and queries depend on. It differs from the module path.
 const LOG_TARGET: &str = "hookgate::plugin::host";
 
-pub(super) use coding::{DecodeError, decoded, gunzipped};
+pub(super) use hookgate_net::body::coding::{DecodeError, decoded, gunzipped};
 pub(super) use verdict::verdict;
 
 /// The name of the WIT interface through which a plugin reads the delivery.

@@ -13,6 +13,7 @@
 //! | [`crypto`], [`encoding`], [`json`] | the implementation of those functions |
 //! | [`keys`] | public keys and certificates that are fetched by URL |
 //! | [`mismatch`] | diagnosis of signatures that do not match |
+//! | [`transform`] | runs transforms, filters and templates for the worker |
 //! | [`sample`] | signed sample requests, for checking a source's configuration |
 
 pub mod crypto;
@@ -31,6 +32,7 @@ pub mod mismatch;
 pub mod preset;
 pub mod sample;
 mod sandbox;
+pub mod transform;
 mod wasm_plugin;
 
 pub use fault::PluginFault;

@@ -168,6 +168,15 @@ impl GrowthLimiter {
         }
     }
 
+    /// Sets the memory limit for the next call of an instance.
+    pub(super) fn set_memory_limit(&mut self, bytes: usize) {
+        self.memory.limit = bytes;
+    }
+
+    pub(super) fn memory_used(&self) -> usize {
+        self.memory.used
+    }
+
     fn allow(&mut self, taken: Result<(), PluginFault>) -> bool {
         let allowed = taken.is_ok();
         self.refused = taken.err().or(self.refused.take());
@@ -219,7 +228,11 @@ pub(super) fn fault(
     }
 }
 
-fn own_fault(error: &wasmtime::Error, limits: &CallLimits, guard: &GrowthLimiter) -> PluginFault {
+pub(super) fn own_fault(
+    error: &wasmtime::Error,
+    limits: &CallLimits,
+    guard: &GrowthLimiter,
+) -> PluginFault {
     match (error.downcast_ref::<Trap>(), &guard.refused) {
         (Some(Trap::OutOfFuel), _) => PluginFault::OutOfFuel { limit: limits.fuel },
         (Some(Trap::Interrupt), _) => PluginFault::WallClock {

@@ -9,7 +9,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use tokio::sync::Semaphore;
-use wasmtime::component::{Component, Linker};
+use wasmtime::component::types::ComponentItem;
+use wasmtime::component::{Component, InstancePre, Linker};
 use wasmtime::{
     Cache, CacheConfig, Config, Engine, InstanceAllocationStrategy, PoolingAllocationConfig, Store,
 };
@@ -120,7 +121,7 @@ pub enum SandboxError {
 
 /// The engine that compiles and runs plugins, and its limits.
 pub struct Sandbox {
-    engine: Engine,
+    pub(crate) engine: Engine,
     linker: Linker<CallState>,
     limits: SandboxLimits,
     slots: Arc<Semaphore>,
@@ -167,29 +168,7 @@ impl Sandbox {
 
     /// Compiles a component and reads its manifest.
     pub fn load(&self, bytes: &[u8]) -> Result<WasmPlugin, SandboxError> {
-        if Engine::detect_precompiled(bytes).is_some() {
-            return Err(SandboxError::Precompiled);
-        }
-        if !bytes.starts_with(b"\0asm") {
-            return Err(SandboxError::NotWasm);
-        }
-        // The header is `\0asm`, a version and a layer. A core module has version 1 and layer 0.
-        if bytes.starts_with(b"\0asm\x01\0\0\0") {
-            return Err(SandboxError::CoreModule);
-        }
-        let component =
-            Component::from_binary(&self.engine, bytes).map_err(|error| SandboxError::Invalid {
-                reason: format!("{error:#}"),
-            })?;
-        let wasi = self.refuse_foreign_imports(&component)?;
-        let mismatch = |error: wasmtime::Error| SandboxError::Mismatch {
-            reason: format!("{error:#}"),
-        };
-        let mut linker = Cow::Borrowed(&self.linker);
-        if !wasi.is_empty() {
-            grant_nothing(linker.to_mut(), &component, &wasi).map_err(mismatch)?;
-        }
-        let pre = linker.instantiate_pre(&component).map_err(mismatch)?;
+        let pre = self.link(bytes, "hookgate:provider/", &self.linker)?;
         let pre = bindings::ProviderPre::new(pre).map_err(mismatch)?;
         let mut plugin = WasmPlugin {
             pre,
@@ -207,14 +186,49 @@ impl Sandbox {
         Ok(plugin)
     }
 
+    /// Compiles a component that may import only the interfaces of `package`.
+    pub(crate) fn link<T>(
+        &self,
+        bytes: &[u8],
+        package: &str,
+        linker: &Linker<T>,
+    ) -> Result<InstancePre<T>, SandboxError> {
+        if Engine::detect_precompiled(bytes).is_some() {
+            return Err(SandboxError::Precompiled);
+        }
+        if !bytes.starts_with(b"\0asm") {
+            return Err(SandboxError::NotWasm);
+        }
+        // The header is `\0asm`, a version and a layer. A core module has version 1 and layer 0.
+        if bytes.starts_with(b"\0asm\x01\0\0\0") {
+            return Err(SandboxError::CoreModule);
+        }
+        let component =
+            Component::from_binary(&self.engine, bytes).map_err(|error| SandboxError::Invalid {
+                reason: format!("{error:#}"),
+            })?;
+        let wasi = self.refuse_foreign_imports(&component, package)?;
+        let mut linker = Cow::Borrowed(linker);
+        if !wasi.is_empty() {
+            grant_nothing(linker.to_mut(), &component, &wasi).map_err(mismatch)?;
+        }
+        linker.instantiate_pre(&component).map_err(mismatch)
+    }
+
     /// Returns the WASI interfaces that the component imports. Fails on any other import outside the plugin interface,
     /// and on WASI imports unless runtimes are enabled.
-    fn refuse_foreign_imports(&self, component: &Component) -> Result<Vec<String>, SandboxError> {
+    fn refuse_foreign_imports(
+        &self,
+        component: &Component,
+        package: &str,
+    ) -> Result<Vec<String>, SandboxError> {
         let ty = component.component_type();
-        let names = ty.imports(&self.engine).map(|(name, _)| name.to_owned());
-        let names: Vec<_> = names
-            .filter(|name| !name.starts_with("hookgate:provider/"))
-            .collect();
+        // A world that uses a type imports it under its plain name.
+        let names = ty
+            .imports(&self.engine)
+            .filter(|(_, item)| !matches!(item.ty, ComponentItem::Type(_)))
+            .map(|(name, _)| name.to_owned());
+        let names: Vec<_> = names.filter(|name| !name.starts_with(package)).collect();
         if names.is_empty() {
             Ok(names)
         } else if !names.iter().all(|name| name.starts_with("wasi:")) {
@@ -227,14 +241,28 @@ impl Sandbox {
     }
 }
 
+#[expect(clippy::needless_pass_by_value, reason = "the argument of `map_err`")]
+pub(crate) fn mismatch(error: wasmtime::Error) -> SandboxError {
+    SandboxError::Mismatch {
+        reason: format!("{error:#}"),
+    }
+}
+
+pub(crate) fn limit_time_and_output<T>(store: &mut Store<T>, limits: &limits::CallLimits) {
+    store.set_hostcall_fuel(limits.output);
+    let ticks = limits.wall_clock.as_millis().div_ceil(TICK.as_millis()) + 1;
+    // Cap the deadline at `u64::MAX / 2` to avoid overflow, because wasmtime adds it to the current epoch.
+    store.set_epoch_deadline(u64::try_from(ticks).unwrap_or(u64::MAX).min(u64::MAX / 2));
+}
+
 /// Maximum number of bytes that one `get-random-bytes` call returns.
 const MAX_ZEROS: usize = 4096;
 
 /// Links WASI stubs that provide no files, network or clock. Calling a stub traps, except for the functions that
 /// language runtimes need at startup. Those return an empty environment and all-zero random bytes, so that the verdict
 /// depends only on the delivery.
-fn grant_nothing(
-    linker: &mut Linker<CallState>,
+fn grant_nothing<T>(
+    linker: &mut Linker<T>,
     component: &Component,
     wasi: &[String],
 ) -> wasmtime::Result<()> {
@@ -349,10 +377,7 @@ impl WasmPlugin {
         let limits = self.limits.of_body(call.body_length());
         let mut store = Store::new(&self.engine, call);
         store.limiter(|call| &mut call.guard);
-        store.set_hostcall_fuel(limits.output);
-        let ticks = limits.wall_clock.as_millis().div_ceil(TICK.as_millis()) + 1;
-        // Cap the deadline at `u64::MAX / 2` to avoid overflow, because wasmtime adds it to the current epoch.
-        store.set_epoch_deadline(u64::try_from(ticks).unwrap_or(u64::MAX).min(u64::MAX / 2));
+        limit_time_and_output(&mut store, &limits);
         let spent = store.data().decoding_cost() as u64;
         store
             .set_fuel(limits.fuel.saturating_sub(spent))

@@ -129,15 +129,30 @@ Exit codes:
 
 pub(super) const ROUTES: &str = "\
 Examples:
+  hookgate routes test evt_123
   hookgate routes list shop
   hookgate routes create shop/all to=app
   hookgate routes show shop/all
   hookgate routes update shop/all type=github.push to=app,audit
+  hookgate routes update shop/all \"when=body.ref == 'refs/heads/main'\"
   hookgate routes delete shop/all
 
 Exit codes:
   0   success
   1   the API cannot be reached, or it rejected the request
+  78  configuration error";
+
+pub(super) const ROUTES_TEST: &str = "\
+Examples:
+  hookgate routes test deliveries/000001-shop.github.json
+  hookgate routes test evt_123 --tenant shop --json
+  hookgate routes test evt_123 --fetched event.json
+
+No gateway needs to run. Secrets and signatures are printed as ***.
+
+Exit codes:
+  0   the event would be delivered, filtered or dropped
+  1   the event would be parked or rejected, or cannot be read
   78  configuration error";
 
 pub(super) const TOKENS: &str = "\
@@ -458,6 +473,7 @@ Examples:
   hookgate plugin new acme
   hookgate plugin new acme --like stripe --out plugins/acme
   hookgate plugin new acme --preset --request captured.http --secret file:acme.key --out plugins/acme.json
+  hookgate plugin new shorten --transform
 
 Exit codes:
   0  the crate or preset was created
@@ -488,12 +504,13 @@ Examples:
   hookgate plugin test hmac --vectors vectors.json --options options.json
   hookgate plugin test calendly --vectors vectors.json
   hookgate plugin test github --vectors deliveries
+  hookgate plugin test transforms/shorten.wasm --examples shorten/examples
 
-The fields of both files are described in docs/guides/plugins.md.
+The fields of vectors and options are described in docs/guides/plugins.md.
 
 Exit codes:
-  0  all vectors had their expected results
-  1  a vector failed, no vector was run, or a file is unusable";
+  0  all vectors or examples had their expected results
+  1  one of them failed, none was run, or a file is unusable";
 
 pub(super) const PLUGIN_BENCH: &str = "\
 Examples:

@@ -16,7 +16,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use clap::{Args, Subcommand};
 use hookgate_history::{Filter, Gap, HistoryStore, Timeline};
-use hookgate_message::escape;
+use hookgate_message::{Message, escape};
 use hookgate_process::clock::{Clock as _, SystemClock};
 
 use super::admin_client::{AdminClientError, exit_code, running_history};
@@ -78,7 +78,7 @@ pub struct SourceFilter {
     #[arg(long, value_name = "TENANT/SOURCE", value_parser = name)]
     source: Option<String>,
     #[command(flatten)]
-    file: ConfigFile,
+    pub(super) file: ConfigFile,
 }
 
 fn trimmed(text: &str) -> Result<String, &'static str> {
@@ -166,6 +166,29 @@ fn find(
     )))
 }
 
+/// Returns the source and the message of the only event with this id.
+pub(super) fn stored_message(
+    id: &str,
+    within: &SourceFilter,
+    err: &mut dyn Write,
+) -> Result<(String, Message), AdminClientError> {
+    let absent = |message: &str| AdminClientError::Absent(message.into());
+    let mut store = within.open()?;
+    let (timelines, _) = find(&mut store, id, within, err)?;
+    let mut events = timelines.into_iter().filter_map(|timeline| timeline.event);
+    let event = events
+        .next()
+        .ok_or_else(|| absent("the history has only rejections or duplicates with this id"))?;
+    if events.next().is_some() {
+        return Err(absent(
+            "several events have this id\nhint: use one of the delivery ids that `hookgate history show` prints",
+        ));
+    }
+    let message = store.messages(&[event.delivery])?.into_values().next();
+    let missing = "the event's payload is not stored\nhint: check the source's `store_bodies`";
+    Ok((event.source, message.ok_or_else(|| absent(missing))?))
+}
+
 fn show(
     id: &str,
     within: &SourceFilter,
@@ -239,7 +262,7 @@ fn erase_tenant(
     )?)
 }
 
-fn write_json(value: &impl serde::Serialize, out: &mut dyn Write) -> io::Result<()> {
+pub(super) fn write_json(value: &impl serde::Serialize, out: &mut dyn Write) -> io::Result<()> {
     writeln!(
         out,
         "{}",

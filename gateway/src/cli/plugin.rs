@@ -10,6 +10,7 @@ mod inspect;
 mod load;
 mod preset;
 mod recorded;
+mod transform;
 mod verify;
 
 use std::io::{self, Write};
@@ -39,6 +40,9 @@ pub enum PluginCommand {
         /// The plugin to start from: github, shopify, slack, standard-webhooks, stripe or twilio
         #[arg(long, value_name = "PLUGIN")]
         like: Option<String>,
+        /// Create a transform, which changes events on their way to a destination, instead of a provider's plugin
+        #[arg(long, conflicts_with_all = ["like", "preset"])]
+        transform: bool,
         /// Detect how the request was signed, and write a preset for the hmac or token plugin, which needs no code
         #[arg(long, requires_all = ["request", "secret"], conflicts_with = "like")]
         preset: bool,
@@ -77,7 +81,7 @@ pub enum PluginCommand {
         #[command(flatten)]
         limits: RuntimeLimits,
     },
-    /// Run test vectors or recorded deliveries through a plugin
+    /// Run test vectors or recorded deliveries through a plugin, or examples through a transform
     #[command(after_help = help::PLUGIN_TEST)]
     Test {
         /// A plugin file, a preset's JSON file, or the name of a built-in provider; for a preset, only its provider's
@@ -88,8 +92,11 @@ pub enum PluginCommand {
         upon: BasePluginArgs,
         /// A file or directory of test vectors: signed requests with their expected results (see Vectors in
         /// docs/guides/plugins.md)
-        #[arg(long, value_name = "PATH")]
-        vectors: PathBuf,
+        #[arg(long, value_name = "PATH", required_unless_present = "examples")]
+        vectors: Option<PathBuf>,
+        /// For a transform: a file or directory of events with their expected results (see docs/guides/transforms.md)
+        #[arg(long, value_name = "PATH", conflicts_with_all = ["vectors", "options", "explain"])]
+        examples: Option<PathBuf>,
         /// The configuration that defines the sources of recorded deliveries
         #[command(flatten)]
         config: ConfigFile,
@@ -175,15 +182,17 @@ pub fn run(
         PluginCommand::New {
             name,
             like,
+            transform,
             preset: false,
             out: to,
             ..
-        } => {
-            let to = to.unwrap_or_else(|| PathBuf::from(&name));
-            scaffold::write(&to, &name, like.as_deref())?;
-            say_next(&to, &name, out)?;
-            Ok(CommandOutcome::Good)
-        }
+        } => create(
+            &to.unwrap_or_else(|| PathBuf::from(&name)),
+            &name,
+            like.as_deref(),
+            transform,
+            out,
+        ),
         PluginCommand::New {
             name,
             request,
@@ -201,11 +210,7 @@ pub fn run(
         }
         PluginCommand::Export(command) => command.run(out),
         PluginCommand::Inspect { file, upon, limits } => {
-            let given = PluginFile::read(&file)?;
-            let digest = crypto::sha256(&given.bytes);
-            let finding = inspect(&given.load_any(&upon, limits)?, out, err)?;
-            writeln!(out, "{:18}{}", "SHA-256", HEXLOWER.encode(&digest))?;
-            Ok(finding)
+            inspect_file(&file, &upon, limits, out, err)
         }
         PluginCommand::Bench {
             file,
@@ -229,10 +234,14 @@ pub fn run(
             options,
             explain,
             limits,
+            examples,
         } => {
+            if let Some(examples) = examples {
+                return transform::test(&file, &examples, limits.runtimes, out);
+            }
             let presets = options.as_deref().map(vectors::read_options);
             let presets = presets.transpose()?.unwrap_or_default();
-            let mut vectors = vectors::read(&vectors)?;
+            let mut vectors = vectors::read(&vectors.unwrap_or_default())?;
             let given = PluginFile::read(&file)?;
             let plugin = given.load_any(&upon, limits)?;
             recorded::configure(&mut vectors, plugin.manifest(), &config.config)?;
@@ -244,6 +253,46 @@ pub fn run(
             test.tell(&test.run(given.is_preset())?, explain, out)
         }
     }
+}
+
+fn inspect_file(
+    file: &Path,
+    upon: &BasePluginArgs,
+    limits: RuntimeLimits,
+    out: &mut dyn Write,
+    err: &mut dyn Write,
+) -> Result<CommandOutcome, PluginCommandError> {
+    let given = PluginFile::read(file)?;
+    let digest = crypto::sha256(&given.bytes);
+    let finding = inspect(&given.load_any(upon, limits)?, out, err)?;
+    writeln!(out, "{:18}{}", "SHA-256", HEXLOWER.encode(&digest))?;
+    Ok(finding)
+}
+
+fn create(
+    at: &Path,
+    name: &str,
+    like: Option<&str>,
+    is_transform: bool,
+    out: &mut dyn Write,
+) -> Result<CommandOutcome, PluginCommandError> {
+    if is_transform {
+        scaffold::write_transform(at, name)?;
+        let at = at.display();
+        writeln!(
+            out,
+            "created {at}: edit src/lib.rs and the examples, then run\n"
+        )?;
+        writeln!(out, "  hookgate plugin build {at} --out transforms")?;
+        writeln!(
+            out,
+            "  hookgate plugin test transforms/{name}.wasm --examples {at}/examples"
+        )?;
+    } else {
+        scaffold::write(at, name, like)?;
+        say_next(at, name, out)?;
+    }
+    Ok(CommandOutcome::Good)
 }
 
 fn say_next(at: &Path, name: &str, out: &mut dyn Write) -> io::Result<()> {

@@ -13,7 +13,7 @@ use crate::config::tls::TlsListener;
 use crate::config::{LoadedConfig, Problems, Settings};
 use crate::http::client::{Endpoint, UrlError};
 use crate::providers::registry::Registry;
-use crate::tenants::{SourcePolicy, Tenants};
+use crate::tenants::{Source, SourcePolicy, Tenants};
 
 /// Maximum number of sources listed in the hint for an unknown source.
 const MOST_NAMED: usize = 20;
@@ -126,13 +126,19 @@ impl<'a> ConfiguredSources<'a> {
         })
     }
 
-    /// Returns a source by its name, TENANT/SOURCE.
-    pub(super) fn get(&self, name: &str) -> Result<UsableSource<'_>, SourceError> {
+    /// Returns a source by its name, TENANT/SOURCE, even if it is unavailable.
+    pub(super) fn find(&self, name: &str) -> Result<&Arc<Source>, SourceError> {
         let found = name.split_once('/');
         let Some(source) = found.and_then(|(tenant, name)| self.tenants.find(tenant, name)) else {
             meant(Some(name), &self.loaded.settings)?;
             return Err(unexplained());
         };
+        Ok(source)
+    }
+
+    /// Returns a source by its name, TENANT/SOURCE.
+    pub(super) fn get(&self, name: &str) -> Result<UsableSource<'_>, SourceError> {
+        let source = self.find(name)?;
         let ready = source.state.as_ref();
         let ready = ready.map_err(|state| SourceError::Unavailable(state.reason.clone()))?;
         let plugin = self.registry.get(&ready.plugin.manifest().name);

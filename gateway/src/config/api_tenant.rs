@@ -6,6 +6,7 @@ use std::path::Path;
 
 use hookgate_config::document::Document;
 use hookgate_config::watch::read_regular;
+use hookgate_consumer::hosted::preview::{Audience, Previewer};
 use hookgate_consumer::hosted::{TenantPlan, tables};
 use hookgate_control::{ControlSettings, TenantConfig};
 
@@ -74,6 +75,20 @@ impl LoadedConfig {
             problems,
             delivery,
         }
+    }
+
+    /// Builds the routes and destinations for a preview. `config` is `None` for a tenant of the file. This method blocks.
+    pub fn previewer(
+        &self,
+        tenant: &str,
+        config: Option<&TenantConfig>,
+        audience: Audience,
+    ) -> Previewer {
+        let delivery = config.map(|config| self.api_tenant(config).delivery);
+        self.settings
+            .worker
+            .sections
+            .previewer(tenant, delivery, audience)
     }
 
     /// Builds a tenant's destinations and routes, and adds their problems to its own.

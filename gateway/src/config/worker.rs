@@ -17,6 +17,7 @@ use super::problem::{KeyPath, Problem, Problems};
 use super::secret::{Environment, SecretRef};
 use super::settings::{QueueSettings, Settings, SourceSettings, WorkerQueue, WorkerSettings};
 use super::{Config, LoadedConfig};
+use crate::providers::transforms;
 use crate::queue::consume::QueueId;
 
 impl WorkerSettings {
@@ -35,7 +36,23 @@ impl WorkerSettings {
         let tenants =
             tenants.filter(|(_, of)| !of.destinations.is_empty() || !of.routes.is_empty());
         let admin_listen = config.worker.admin_listen;
+        let sqs = &config.queue.sqs;
         let parsed = ParsedSections {
+            queues: sqs
+                .separate
+                .values()
+                .flat_map(|queue| &queue.url)
+                .chain(&sqs.url)
+                .cloned()
+                .collect(),
+            programs: transforms::loader(
+                config
+                    .plugins
+                    .cache
+                    .as_ref()
+                    .map(|cache| directory.join(cache)),
+                config.plugins.runtimes,
+            ),
             tenants: tenants.collect(),
             worker: take(&mut config.worker),
             retry: take(&mut config.retry),

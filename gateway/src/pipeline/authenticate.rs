@@ -33,16 +33,7 @@ impl<B: Backend> Gateway<B> {
         deadline: Instant,
     ) -> Result<(Event, Verification), Outcome> {
         let started = Instant::now();
-        let mut handled = self.ask(source, ready, delivery, deadline).await?;
-        if is_bad_signature(&handled)
-            && let Some(told) = &ready.setup.public_url
-            && let Some(called) = delivery.before_merged_slashes(told).map(Arc::new)
-        {
-            let again = Box::pin(self.ask(source, ready, &called, deadline)).await?;
-            if !is_bad_signature(&again) {
-                handled = again;
-            }
-        }
+        let handled = self.call_plugin(source, ready, delivery, deadline).await?;
         self.telemetry
             .step(&source.metrics, Step::Authenticate, started.elapsed());
         let handled =
@@ -83,6 +74,27 @@ impl<B: Backend> Gateway<B> {
                 _ => Ok((event, handled.verified)),
             },
         }
+    }
+
+    /// Calls the plugin, and calls it again if a proxy may have merged slashes in the URL that was signed.
+    pub(super) async fn call_plugin(
+        &self,
+        source: &Source,
+        ready: &ReadySource,
+        delivery: &Arc<Delivery>,
+        deadline: Instant,
+    ) -> Result<Result<CallResult, PluginFault>, Outcome> {
+        let mut handled = self.ask(source, ready, delivery, deadline).await?;
+        if is_bad_signature(&handled)
+            && let Some(told) = &ready.setup.public_url
+            && let Some(called) = delivery.before_merged_slashes(told).map(Arc::new)
+        {
+            let again = Box::pin(self.ask(source, ready, &called, deadline)).await?;
+            if !is_bad_signature(&again) {
+                handled = again;
+            }
+        }
+        Ok(handled)
     }
 
     /// Calls the plugin. Whenever the plugin reports that it needs a key from a URL, fetches that key and calls the
@@ -184,7 +196,7 @@ impl<B: Backend> Gateway<B> {
         }
     }
 
-    fn is_timely(&self, source: &Source, delivery: &Delivery, signed_at: u64) -> bool {
+    pub(super) fn is_timely(&self, source: &Source, delivery: &Delivery, signed_at: u64) -> bool {
         let age = age(delivery, signed_at);
         self.telemetry
             .signed_age(i64::try_from(age).unwrap_or(i64::MAX));

@@ -98,13 +98,8 @@ pub enum ScaffoldError {
 
 /// Creates a crate for the plugin `name` in `directory`, which must not exist yet.
 pub fn write(directory: &Path, name: &str, like: Option<&str>) -> Result<(), ScaffoldError> {
-    if Name::new(name).is_none() {
-        return Err(ScaffoldError::Name(name.into()));
-    }
     let model = like.map(model).transpose()?;
-    if directory.exists() {
-        return Err(ScaffoldError::Exists(directory.into()));
-    }
+    check_target(directory, name)?;
     let named = |text: &str| text.replace("NAME", name);
     let mut files = vec![
         ("Cargo.toml".into(), crate_manifest(name)),
@@ -130,6 +125,57 @@ pub fn write(directory: &Path, name: &str, like: Option<&str>) -> Result<(), Sca
         files.push(("manifest.json".into(), named(manifest)));
         files.push(("vectors.json".into(), own_vectors(name)));
     }
+    files
+        .iter()
+        .try_for_each(|(path, text)| put(&directory.join(path), text))
+}
+
+fn check_target(directory: &Path, name: &str) -> Result<(), ScaffoldError> {
+    if Name::new(name).is_none() {
+        return Err(ScaffoldError::Name(name.into()));
+    }
+    if directory.exists() {
+        return Err(ScaffoldError::Exists(directory.into()));
+    }
+    Ok(())
+}
+
+/// Like [`write()`], for a transform.
+pub fn write_transform(directory: &Path, name: &str) -> Result<(), ScaffoldError> {
+    const SERDE: &str = "serde = { version = \"1\", features = [\"derive\"] }\nserde_json = { version = \"1\", features = [\"raw_value\"] }\n";
+    check_target(directory, name)?;
+    let manifest = |text: String| {
+        text.replace("\"hookgate-sdk\"", "\"hookgate-transform\"")
+            .replace("hookgate-sdk =", "hookgate-transform =")
+            .replace("[dependencies]\n", &format!("[dependencies]\n{SERDE}"))
+    };
+    let sdk = include_str!("../../../plugins/transforms/sdk/src/lib.rs")
+        .replace("../../../wit/transform", "wit");
+    let files = [
+        (
+            "Cargo.toml",
+            &*manifest(crate_manifest(name)).replace("opt-level = \"s\"\n", ""),
+        ),
+        (
+            "build.rs",
+            include_str!("../../../plugins/transforms/redact/build.rs"),
+        ),
+        ("src/lib.rs", include_str!("scaffold/transform/lib.rs.txt")),
+        (
+            "examples/envelope.json",
+            include_str!("scaffold/transform/example.json"),
+        ),
+        ("sdk/Cargo.toml", &manifest(sdk_manifest())),
+        (
+            "sdk/src/allocator.rs",
+            include_str!("../../../plugins/transforms/sdk/src/allocator.rs"),
+        ),
+        ("sdk/src/lib.rs", &sdk),
+        (
+            "sdk/wit/transform.wit",
+            include_str!("../../../wit/transform/transform.wit"),
+        ),
+    ];
     files
         .iter()
         .try_for_each(|(path, text)| put(&directory.join(path), text))

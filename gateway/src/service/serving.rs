@@ -18,7 +18,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::consumers::{self, ConsumerListenerConfig};
 use super::monitor::Monitor;
-use super::{Addresses, Service, ServiceError, backlog_limit, payloads, process_limits};
+use super::{Addresses, Service, ServiceError, backlog_limit, payloads, process_limits, rejecting};
 use crate::config::tls::TlsListener;
 use crate::config::{Role, Settings};
 use crate::http::admin::AdminHandler;
@@ -154,6 +154,7 @@ impl Service {
             () = signals.next() => Ok(()),
             () = monitor.watch() => Ok(()),
             () = backlog_limit::watch(&self.gateway, &self.worker.slot, &self.remote_parking) => Ok(()),
+            () = rejecting::watch(&self.gateway, &self.worker.slot, self.remote_parking.iter().flatten().next()) => Ok(()),
             () = self.gateway.telemetry.sum_up() => Ok(()),
             Some(()) = OptionFuture::from(self.api.as_ref().map(|api| api.watch(&self.gateway, &self.readiness))) => Ok(()),
             // Exit, so that a supervisor restarts the process. Otherwise nothing would be delivered any more.

@@ -84,6 +84,7 @@ locals {
     ],
     var.payloads[*].toml,
     var.history[*].toml,
+    var.parking[*].toml,
     local.api_tables,
   )
   source_tables = [for path in sort(keys(local.sources)) : "[${path}]\n${join("\n", local.sources[path])}\n"]

@@ -313,6 +313,12 @@ variable "history" {
   default     = null
 }
 
+variable "parking" {
+  description = "Lets the gateways report `hookgate.source.rejecting`. `toml` is the output `parking_toml` of modules/worker, and the gateways need its `parking_statements`. Omit it with `api.worker_toml`, which has the same section."
+  type        = object({ toml = string })
+  default     = null
+}
+
 variable "api" {
   description = "Settings of the management API. `database` is a name in `[databases]`, such as `history`. `admin_token` and `encryption_keys` are environment variables. `console_url` is the HTTPS URL, without a path, that portal links start with. With `has_worker`, the API's tenants may have destinations, and `worker_toml` is the output `shared_toml` of modules/worker. Default: no API."
   type = object({

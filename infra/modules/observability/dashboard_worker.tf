@@ -1,7 +1,7 @@
 # The worker's part of the dashboard.
 
 locals {
-  worker_outcomes = ["done", "retried", "backlogged", "drained", "parked", "followed", "dropped", "left"]
+  worker_outcomes = ["done", "retried", "backlogged", "drained", "parked", "followed", "dropped", "filtered", "left"]
 
   # CloudWatch limits the number of metrics in a widget and in a dashboard.
   destinations = [for position, name in flatten(var.worker_service[*].destinations) : name if position < 100]

@@ -24,13 +24,17 @@ locals {
   }
 
   # Attributes of a destination that are tables or may name a secret, and therefore cannot be written as JSON.
-  converted = ["merge", "secrets", "headers", "secret_headers", "basic_auth", "oauth2", "certificate_authorities", "client_certificate", "client_key", "proxy"]
+  converted = concat(local.nested_tables, ["secret_url", "transform", "merge", "secrets", "headers", "secret_headers", "basic_auth", "oauth2", "certificate_authorities", "client_certificate", "client_key", "proxy"])
 
   # The ports of proxies that are given as URLs. Any other `proxy` is the name of a secret.
   proxy_ports = {
     for name, destination in var.destinations : name => tonumber(regex(":([0-9]+)/?$", destination.proxy)[0])
     if can(regex("^http://.*:[0-9]+/?$", destination.proxy))
   }
+  all_proxy_ports = merge(local.proxy_ports, {
+    for name, destination in var.destinations : "${name}.refetch" => tonumber(regex(":([0-9]+)/?$", destination.refetch.proxy)[0])
+    if can(regex("^http://.*:[0-9]+/?$", destination.refetch.proxy))
+  })
 
   # For each destination, the TOML keys that refer to one secret, and the name of that secret. Header and parameter
   # names are quoted, because a dot in a bare key would start a table.
@@ -38,7 +42,9 @@ locals {
     for name, destination in var.destinations : name => {
       for key, variable in merge(
         { for header, variable in destination.secret_headers : "secret_headers.${jsonencode(header)}" => variable },
+        { for setting in local.nested_settings[name] : setting.key => setting.value if setting.is_secret },
         {
+          url                     = destination.secret_url
           "basic_auth.password"   = try(destination.basic_auth.password, null)
           "oauth2.client_secret"  = try(destination.oauth2.client_secret, null)
           certificate_authorities = destination.certificate_authorities
@@ -71,6 +77,8 @@ locals {
   with_secrets = {
     for name, destination in var.destinations : name => concat(
       local.without_secrets[name],
+      [for transform in destination.transform[*] : "transform = ${jsonencode(transform)}"],
+      [for setting in local.nested_settings[name] : "${setting.key} = ${jsonencode(setting.value)}" if !setting.is_secret],
       [for names in [destination.secrets] : "secrets = ${jsonencode([for variable in names : "env:${variable}"])}" if length(names) > 0],
       [for basic_auth in destination.basic_auth[*] : "basic_auth.user = ${jsonencode(basic_auth.user)}"],
       flatten([
@@ -80,6 +88,15 @@ locals {
         ]
       ]),
       [for key, variable in local.references[name] : "${key} = ${jsonencode("env:${variable}")}"],
+    )
+  }
+
+  # `parked_toml` needs a target for each destination, but never connects to it.
+  parked_lines = {
+    for name, destination in var.destinations : name => concat(
+      local.without_secrets[name],
+      destination.secret_url != null ? ["url = \"https://unused.invalid\""] : [],
+      [for kafka in destination.kafka[*] : "kafka = { brokers = ${jsonencode(kafka.brokers)}, topic = ${jsonencode(kafka.topic)} }"],
     )
   }
 
@@ -120,7 +137,7 @@ locals {
   parked_toml = join("\n", concat(
     local.heads,
     [for name in local.databases_of.worker : "[databases.${name}]\nurl = \"postgres://unused@unused.invalid/unused\"\n"],
-    [for name in local.destinations_of.worker : "[destinations.${name}]\n${join("\n", local.without_secrets[name])}\n"],
+    [for name in local.destinations_of.worker : "[destinations.${name}]\n${join("\n", local.parked_lines[name])}\n"],
     local.tails,
   ))
 

@@ -59,9 +59,9 @@ locals {
     ],
   )
 
-  task_statements = concat(module.parking.statements, local.execute_statements, local.stage_statements, flatten(var.payloads[*].worker_statements), flatten(var.history[*].task_statements), flatten(var.api_configuration[*].task_statements), [
+  task_statements = concat(module.parking.statements, local.execute_statements, local.stage_statements, local.send_statements.worker, flatten(var.payloads[*].worker_statements), flatten(var.history[*].task_statements), flatten(var.api_configuration[*].task_statements), [
     {
-      # Allows exactly the API calls in consumer/src/broker/sqs.rs. This worker never sends messages.
+      # Allows exactly the API calls in consumer/src/broker/sqs.rs.
       Sid    = "Receive"
       Effect = "Allow"
       Action = [

@@ -218,6 +218,8 @@ resource "aws_ecs_service" "this" {
     aws_vpc_security_group_egress_rule.proxy,
     aws_vpc_security_group_egress_rule.database,
     aws_vpc_security_group_egress_rule.database_group,
+    aws_vpc_security_group_egress_rule.kafka,
+    aws_vpc_security_group_egress_rule.kafka_group,
     module.egress,
   ]
 }

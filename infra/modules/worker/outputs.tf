@@ -13,6 +13,11 @@ output "shared_toml" {
   value       = local.shared_toml
 }
 
+output "parking_toml" {
+  description = "The section `[parking]`, for `parking.toml` in modules/configuration."
+  value       = local.tables.parking
+}
+
 output "parking_statements" {
   description = "IAM statements that give access to the parking table. With the management API, the gateways need them too."
   value       = module.parking.statements

@@ -9,31 +9,7 @@ locals {
   # After SIGTERM, the relay's attempts have 25 s to finish, whatever `drain_seconds` is.
   relay_stop_seconds = 60
 
-  queue_pattern = "^https://sqs\\.(?P<region>[a-z0-9-]+)\\.amazonaws\\.com(?:\\.cn)?/(?P<account>[0-9]{12})/(?P<name>[A-Za-z0-9_-]+\\.fifo)$"
-  relay_queues  = flatten([for destination in values(var.destinations) : try([regex(local.queue_pattern, destination.queue)], [])])
-
-  relay_statements = concat(
-    local.execute_statements,
-    [
-      for queues in [local.relay_queues] : {
-        # Allows exactly the API calls in consumer/src/destination/sqs.rs.
-        Sid      = "Send"
-        Effect   = "Allow"
-        Action   = ["sqs:GetQueueAttributes", "sqs:SendMessage"]
-        Resource = distinct([for queue in queues : "arn:${data.aws_partition.this.partition}:sqs:${queue.region}:${queue.account}:${queue.name}"])
-      } if length(queues) > 0
-    ],
-    [
-      for queues in [local.relay_queues] : {
-        Sid       = "SendKey"
-        Effect    = "Allow"
-        Action    = ["kms:Decrypt", "kms:GenerateDataKey"]
-        Resource  = var.destination_key_arns
-        Condition = { StringEquals = { "kms:ViaService" = distinct([for queue in queues : "sqs.${queue.region}.amazonaws.com"]) } }
-      } if length(queues) > 0 && length(var.destination_key_arns) > 0
-    ],
-    [local.metrics_statement],
-  )
+  relay_statements = concat(local.execute_statements, local.send_statements.relay, [local.metrics_statement])
 }
 
 resource "aws_iam_role" "relay" {

@@ -36,8 +36,8 @@ variable "proxy_egress" {
   }
 
   validation {
-    condition     = alltrue([for port in values(local.proxy_ports) : contains(concat([443], var.proxy_egress[*].port), port)])
-    error_message = "The security group blocks the proxies of these destinations: ${join(", ", [for name, port in local.proxy_ports : "${name} (port ${port})" if !contains(concat([443], var.proxy_egress[*].port), port)])}.\nhint: add each proxy's port and CIDR blocks to `proxy_egress`, which is `worker.proxy_egress` in the root module."
+    condition     = alltrue([for port in values(local.all_proxy_ports) : contains(concat([443], var.proxy_egress[*].port), port)])
+    error_message = "The security group blocks the proxies of these destinations: ${join(", ", [for name, port in local.all_proxy_ports : "${name} (port ${port})" if !contains(concat([443], var.proxy_egress[*].port), port)])}.\nhint: add each proxy's port and CIDR blocks to `proxy_egress`, which is `worker.proxy_egress` in the root module."
   }
 }
 
@@ -143,9 +143,10 @@ variable "separate_queues" {
 }
 
 variable "destinations" {
-  description = "Destinations, keyed by name. The attributes are the keys of `[destinations.NAME]` in docs/reference/worker.md, except that `url` and `oauth2.token_url` must use HTTPS on port 443, every secret and certificate is the name of an environment variable, without `env:`, `proxy` is `http://HOST:PORT` or the name of such a variable, and `merge` needs `database` or a `stage` in S3. `routes` and `relay.to` decide which service delivers to a destination."
+  description = "Destinations, keyed by name. The attributes are the keys of `[destinations.NAME]` in docs/reference/worker.md, except that `url` and `oauth2.token_url` must use HTTPS on port 443, every secret and certificate is the name of an environment variable, without `env:`, `secret_url` names a secret that holds the `url`, `proxy` is `http://HOST:PORT` or such a name, `transform` needs `api` and is a built-in one, and `merge` needs `database` or a `stage` in S3. `routes` and `relay.to` decide which service delivers to a destination."
   type = map(object({
     url                     = optional(string)
+    secret_url              = optional(string)
     database                = optional(string)
     function                = optional(string)
     inbox                   = optional(bool)
@@ -172,6 +173,12 @@ variable "destinations" {
     client_certificate      = optional(string)
     client_key              = optional(string)
     proxy                   = optional(string)
+    notify_after            = optional(string)
+    template                = optional(object({ body = optional(string), format = optional(string), preset = optional(string), path = optional(string), headers = optional(map(string), {}), secret_fields = optional(map(string), {}) }))
+    transform               = optional(string)
+    transform_options       = optional(object({ fields = optional(list(string)), replacement = optional(string), items = optional(string), id = optional(string), type = optional(string) }))
+    refetch                 = optional(object({ url = string, headers = optional(map(string), {}), secret_headers = optional(map(string), {}), basic_auth = optional(object({ user = string, password = string })), oauth2 = optional(object({ token_url = string, client_id = string, client_secret = string, scopes = optional(list(string)), parameters = optional(map(string), {}), credentials = optional(string) })), certificate_authorities = optional(string), proxy = optional(string), allow_private = optional(bool), timeout = optional(string), max_per_second = optional(number), breaker_failures = optional(number), breaker_rest = optional(string), max_body = optional(string) }))
+    kafka                   = optional(object({ brokers = list(string), topic = string, tls = optional(bool), certificate_authorities = optional(string), client_certificate = optional(string), client_key = optional(string), sasl_mechanism = optional(string), user = optional(string), password = optional(string) }))
   }))
 
   validation {
@@ -230,13 +237,13 @@ variable "destinations" {
   }
 
   validation {
-    condition     = length([for name, destination in var.destinations : name if length(compact([destination.url, destination.database, destination.queue, try(destination.merge.stage, null)])) != 1]) == 0
-    error_message = "These destinations do not have exactly one target: ${join(", ", [for name, destination in var.destinations : name if length(compact([destination.url, destination.database, destination.queue, try(destination.merge.stage, null)])) != 1])}.\nhint: set one of `url`, `database`, `merge.stage` and `queue`."
+    condition     = length([for name, destination in var.destinations : name if length(compact([destination.url, destination.secret_url, destination.database, destination.queue, try(destination.kafka.topic, null), try(destination.merge.stage, null)])) != 1]) == 0
+    error_message = "These destinations do not have exactly one target: ${join(", ", [for name, destination in var.destinations : name if length(compact([destination.url, destination.secret_url, destination.database, destination.queue, try(destination.kafka.topic, null), try(destination.merge.stage, null)])) != 1])}.\nhint: set one of `url`, `secret_url`, `database`, `merge.stage`, `queue` and `kafka`."
   }
 
   validation {
-    condition     = length([for name, destination in var.destinations : name if destination.url == null && length(concat(destination.secrets, keys(destination.headers), keys(destination.secret_headers), [for key in ["connect_timeout", "request", "retry_statuses", "park_statuses", "basic_auth", "oauth2", "certificate_authorities", "client_certificate", "proxy"] : key if destination[key] != null], [for key in ["allow_private", "wrap_cloudevents"] : key if destination[key] == true])) > 0]) == 0
-    error_message = "These destinations have HTTP settings but no `url`: ${join(", ", [for name, destination in var.destinations : name if destination.url == null && length(concat(destination.secrets, keys(destination.headers), keys(destination.secret_headers), [for key in ["connect_timeout", "request", "retry_statuses", "park_statuses", "basic_auth", "oauth2", "certificate_authorities", "client_certificate", "proxy"] : key if destination[key] != null], [for key in ["allow_private", "wrap_cloudevents"] : key if destination[key] == true])) > 0])}.\nhint: remove the settings that docs/reference/worker.md marks \"With `url`\"."
+    condition     = length([for name, destination in var.destinations : name if destination.url == null && destination.secret_url == null && length(concat(destination.secrets, keys(destination.headers), keys(destination.secret_headers), [for key in ["connect_timeout", "request", "retry_statuses", "park_statuses", "basic_auth", "oauth2", "certificate_authorities", "client_certificate", "proxy"] : key if destination[key] != null], [for key in ["allow_private", "wrap_cloudevents"] : key if destination[key] == true])) > 0]) == 0
+    error_message = "These destinations have HTTP settings but no `url`: ${join(", ", [for name, destination in var.destinations : name if destination.url == null && destination.secret_url == null && length(concat(destination.secrets, keys(destination.headers), keys(destination.secret_headers), [for key in ["connect_timeout", "request", "retry_statuses", "park_statuses", "basic_auth", "oauth2", "certificate_authorities", "client_certificate", "proxy"] : key if destination[key] != null], [for key in ["allow_private", "wrap_cloudevents"] : key if destination[key] == true])) > 0])}.\nhint: remove the settings that docs/reference/worker.md marks \"With `url`\"."
   }
 
   validation {
@@ -267,6 +274,31 @@ variable "destinations" {
   validation {
     condition     = length([for name, destination in var.destinations : name if destination.queue != null && !can(regex(local.queue_pattern, destination.queue))]) == 0
     error_message = "These destinations have a `queue` that is not the URL of an SQS FIFO queue: ${join(", ", [for name, destination in var.destinations : name if destination.queue != null && !can(regex(local.queue_pattern, destination.queue))])}.\nhint: use https://sqs.REGION.amazonaws.com/ACCOUNT/NAME.fifo."
+  }
+
+  validation {
+    condition     = length([for name, destination in var.destinations : name if destination.transform != null && var.api == null]) == 0
+    error_message = "These destinations have a `transform`, which `hookgate-worker` cannot run: ${join(", ", [for name, destination in var.destinations : name if destination.transform != null && var.api == null])}.\nhint: set `api`, so that the workers run `hookgate serve --role worker`, or use `template`."
+  }
+
+  validation {
+    condition     = length([for name, destination in var.destinations : name if(destination.transform != null || destination.transform_options != null) && !can(regex("^(redact|split)$", destination.transform))]) == 0
+    error_message = "These destinations need a built-in `transform`: ${join(", ", [for name, destination in var.destinations : name if(destination.transform != null || destination.transform_options != null) && !can(regex("^(redact|split)$", destination.transform))])}.\nhint: use \"redact\" or \"split\". The module does not install WebAssembly files."
+  }
+
+  validation {
+    condition     = length([for name, destination in var.destinations : name if destination.refetch != null && !alltrue([for url in compact([try(destination.refetch.url, null), try(destination.refetch.oauth2.token_url, null)]) : can(regex("^https://[A-Za-z0-9.-]+(:443)?([/?]|$)", url))])]) == 0
+    error_message = "These destinations have a URL in `refetch` that the workers cannot call: ${join(", ", [for name, destination in var.destinations : name if destination.refetch != null && !alltrue([for url in compact([try(destination.refetch.url, null), try(destination.refetch.oauth2.token_url, null)]) : can(regex("^https://[A-Za-z0-9.-]+(:443)?([/?]|$)", url))])])}.\nhint: use https://HOST/PATH, on port 443."
+  }
+
+  validation {
+    condition     = length([for name, destination in var.destinations : name if destination.kafka != null && !can(regex("^([A-Za-z0-9._-]+:[0-9]+ )+$", "${join(" ", destination.kafka.brokers)} "))]) == 0
+    error_message = "These destinations have invalid `kafka.brokers`: ${join(", ", [for name, destination in var.destinations : name if destination.kafka != null && !can(regex("^([A-Za-z0-9._-]+:[0-9]+ )+$", "${join(" ", destination.kafka.brokers)} "))])}.\nhint: list each broker as \"HOST:PORT\". Use `split` for a comma-separated string."
+  }
+
+  validation {
+    condition     = length([for name, destination in var.destinations : name if try(!contains([0, 3], length(compact([destination.kafka.sasl_mechanism, destination.kafka.user, destination.kafka.password]))) || !contains(["plain", "scram-sha-256", "scram-sha-512"], lower(coalesce(destination.kafka.sasl_mechanism, "plain"))), false)]) == 0
+    error_message = "These destinations have incomplete or unsupported SASL settings in `kafka`: ${join(", ", [for name, destination in var.destinations : name if try(!contains([0, 3], length(compact([destination.kafka.sasl_mechanism, destination.kafka.user, destination.kafka.password]))) || !contains(["plain", "scram-sha-256", "scram-sha-512"], lower(coalesce(destination.kafka.sasl_mechanism, "plain"))), false)])}.\nhint: set `user`, `password` and `sasl_mechanism`, which is \"plain\", \"scram-sha-256\" or \"scram-sha-512\"."
   }
 }
 
@@ -316,6 +348,22 @@ variable "database_egress" {
   validation {
     condition     = length(var.databases) == 0 || length(var.database_egress) > 0
     error_message = "The security group blocks the databases: ${join(", ", keys(var.databases))}.\nhint: add each database's security group or CIDR blocks to `database_egress`, which is `worker.database_egress` in the root module."
+  }
+}
+
+variable "kafka_egress" {
+  description = "TCP ports of the Kafka brokers, each with the IPv4 CIDR blocks or the security group that the workers may connect to. Must cover every broker of the cluster."
+  type        = list(object({ port = number, cidrs = optional(list(string), []), security_group_id = optional(string) }))
+  default     = []
+
+  validation {
+    condition     = alltrue([for rule in var.kafka_egress : try(rule.port >= 1 && rule.port <= 65535 && floor(rule.port) == rule.port && (length(rule.cidrs) > 0) != (rule.security_group_id != null) && alltrue([for cidr in rule.cidrs : can(cidrnetmask(cidr))]), false)])
+    error_message = "Each entry of kafka_egress needs a port from 1 to 65535, and either IPv4 CIDR blocks or a security group.\nhint: kafka_egress = [{ port = 9096, security_group_id = \"sg-0123456789abcdef0\" }]"
+  }
+
+  validation {
+    condition     = length([for name, destination in var.destinations : name if !try(alltrue([for broker in destination.kafka.brokers : contains(concat([443], var.kafka_egress[*].port), tonumber(split(":", broker)[1]))]), true)]) == 0
+    error_message = "The security group blocks the Kafka brokers of these destinations: ${join(", ", [for name, destination in var.destinations : name if !try(alltrue([for broker in destination.kafka.brokers : contains(concat([443], var.kafka_egress[*].port), tonumber(split(":", broker)[1]))]), true)])}.\nhint: add the brokers' port to `kafka_egress`, which is `worker.kafka_egress` in the root module."
   }
 }
 
@@ -375,8 +423,13 @@ variable "relay" {
   }
 
   validation {
-    condition     = alltrue([for name in flatten(var.relay[*].to) : try(var.destinations[name].database == null && var.destinations[name].merge == null, false)])
-    error_message = "These names in `relay.to` are not HTTP or SQS destinations: ${join(", ", [for name in flatten(var.relay[*].to) : name if !try(var.destinations[name].database == null && var.destinations[name].merge == null, false)])}.\nhint: add each one to `destinations`, with `url` or `queue`."
+    condition     = alltrue([for name in flatten(var.relay[*].to) : try(var.destinations[name].database == null && var.destinations[name].merge == null && var.destinations[name].kafka == null, false)])
+    error_message = "These names in `relay.to` are not HTTP or SQS destinations: ${join(", ", [for name in flatten(var.relay[*].to) : name if !try(var.destinations[name].database == null && var.destinations[name].merge == null && var.destinations[name].kafka == null, false)])}.\nhint: add each one to `destinations`, with `url` or `queue`."
+  }
+
+  validation {
+    condition     = length([for name in flatten(var.relay[*].to) : name if anytrue([for key in ["template", "transform", "refetch"] : try(var.destinations[name][key], null) != null])]) == 0
+    error_message = "The relay cannot apply the `template`, `transform` or `refetch` of these destinations: ${join(", ", [for name in flatten(var.relay[*].to) : name if anytrue([for key in ["template", "transform", "refetch"] : try(var.destinations[name][key], null) != null])])}.\nhint: give the relay a destination of its own."
   }
 
   validation {
@@ -386,7 +439,7 @@ variable "relay" {
 }
 
 variable "destination_key_arns" {
-  description = "Customer managed keys that encrypt the buckets in `merge.stage` and the relay's queues. The tasks may use them only through S3 and SQS."
+  description = "Customer managed keys that encrypt the buckets in `merge.stage` and the destinations' queues. The tasks may use them only through S3 and SQS."
   type        = list(string)
   default     = []
 }
@@ -397,6 +450,7 @@ variable "routes" {
     tenant = optional(string)
     source = optional(string)
     type   = optional(string)
+    when   = optional(string)
     to     = list(string)
   }))
 
@@ -416,8 +470,8 @@ variable "routes" {
   }
 
   validation {
-    condition     = alltrue([for name in flatten(var.routes[*].to) : try(var.destinations[name].queue, null) == null])
-    error_message = "Routes refer to destinations with `queue`: ${join(", ", distinct([for name in flatten(var.routes[*].to) : name if try(var.destinations[name].queue, null) != null]))}.\nhint: only the relay sends to SQS. Name these destinations in `relay.to` instead."
+    condition     = alltrue([for name in flatten(var.routes[*].to) : try(var.destinations[name].queue, null) != var.queue_url])
+    error_message = "Routes lead back to the worker's own queue: ${join(", ", distinct([for name in flatten(var.routes[*].to) : name if try(var.destinations[name].queue, null) == var.queue_url]))}.\nhint: set `queue` to the URL of another queue."
   }
 }
 

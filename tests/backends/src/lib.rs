@@ -6,6 +6,7 @@
 
 pub mod aws;
 pub mod duckdb;
+pub mod kafka;
 pub mod postgres;
 pub mod process;
 pub mod proxy;

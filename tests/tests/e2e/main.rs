@@ -6,6 +6,7 @@
 
 mod backup;
 mod bodies;
+mod brokers;
 mod claims;
 mod commands;
 mod compatibility;
@@ -33,6 +34,7 @@ mod refusals;
 mod rejects;
 mod reload;
 mod remote;
+mod reshape;
 mod send;
 mod shield;
 mod single;

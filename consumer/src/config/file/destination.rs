@@ -2,28 +2,32 @@
 
 use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use hookgate_config::secret::SecretRef;
 use hookgate_net::forward::RequestMode;
 use serde::Deserialize;
 
-use super::{optional_time, time};
+use super::{
+    BasicAuth, KafkaTable, OAuth2, RefetchTable, TemplateTable, TransformOptions, optional_time,
+    pem_reference, time,
+};
 use crate::breaker;
-use crate::destination::http::oauth2::ClientAuthentication;
 
 /// A destination to which events are delivered.
 #[derive(Hash, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Destination {
-    /// The `http` or `https` URL to which events are posted. Redirects are not followed. Required unless `database`,
-    /// `merge` or `queue` is set.
+    /// The `http` or `https` URL to which events are posted, or a secret reference to it. Redirects are not followed.
+    /// Required unless `database`, `merge`, `queue` or `kafka` is set.
     pub url: Option<String>,
     /// The name of a database in `[databases]` to which events are delivered, instead of `url`. Default: none.
     pub database: Option<String>,
-    /// For a relay: the URL of an SQS FIFO queue to send to, instead of `url`. Default: none.
+    /// The URL of an [SQS FIFO queue](../guides/brokers.md) to send to, instead of `url`. Default: none.
     pub queue: Option<String>,
+    /// The Kafka topic to write to, instead of `url`, described below. Default: none.
+    pub(in crate::config) kafka: Option<Box<KafkaTable>>,
     /// With `database`: the SQL function to call for each event, as `NAME` (in the `public` schema) or `SCHEMA.NAME`.
     /// Default: none.
     pub function: Option<String>,
@@ -35,6 +39,19 @@ pub struct Destination {
     pub first_sequence: Option<u32>,
     /// The warehouse table into which events are merged, described below. Default: none.
     pub(in crate::config) merge: Option<Merge>,
+    /// The request that replaces each event's body with the provider's current resource, described below. Default: none.
+    pub(in crate::config) refetch: Option<Box<RefetchTable>>,
+    /// In `hookgate.toml`: a [transform](../guides/transforms.md), as `"redact"`, `"split"` or the path of a `.wasm` file.
+    /// Default: none.
+    pub transform: Option<String>,
+    /// The transform's options. Default: none.
+    pub(in crate::config) transform_options: TransformOptions,
+    /// The templates for the body, path and headers, described below. Default: none.
+    pub(in crate::config) template: Option<Box<TemplateTable>>,
+    /// How long attempts must fail before the [notification](../guides/notifications.md) `hookgate.destination.failing`.
+    /// Default `"1m"`.
+    #[serde(deserialize_with = "optional_time")]
+    pub notify_after: Option<Duration>,
     /// With `url`: a list of secret references for signing requests (Standard Webhooks). Each request is signed with
     /// all of the secrets. Default: requests are not signed.
     pub secrets: Vec<SecretRef>,
@@ -68,11 +85,11 @@ pub struct Destination {
     /// With `url`: statuses that park the key immediately, such as `[404]` or `["3xx"]`. In both lists, a status takes
     /// precedence over a class. Default: none.
     pub(in crate::config) park_statuses: Vec<StatusEntry>,
-    /// The timeout for a database transaction, for a warehouse batch, or for an HTTP request until the response headers
-    /// arrive. At most 12 hours. Default `"30s"`.
+    /// The timeout for a database transaction, a warehouse batch or a write to a broker, or for an HTTP request until the
+    /// response headers arrive. At most 12 hours. Default `"30s"`.
     #[serde(deserialize_with = "time")]
     pub timeout: Duration,
-    /// With `url`: the timeout for establishing a connection. Default `"5s"`.
+    /// With `url` or `kafka`: the timeout for establishing a connection. Default `"5s"`.
     #[serde(deserialize_with = "time")]
     pub connect_timeout: Duration,
     /// Without `merge`: the maximum number of concurrent attempts. A relay allows at most 1000. Default 32.
@@ -91,8 +108,16 @@ pub struct Destination {
 }
 
 impl Destination {
-    /// Returns the references to all secrets and PEM files.
-    pub(in crate::config) fn references(&self) -> impl Iterator<Item = SecretRef> {
+    /// Returns the path of the transform, unless it is built in.
+    pub(in crate::config) fn transform_file(&self) -> Option<&Path> {
+        self.transform
+            .as_deref()
+            .filter(|name| name.contains(['.', '/']))
+            .map(|path| Path::new(path.trim()))
+    }
+
+    /// Returns the references to all secrets, and to the other files whose changes cause a reload.
+    pub(in crate::config) fn references(&self) -> Vec<SecretRef> {
         let secrets = self.secrets.iter().chain(self.secret_headers.values());
         let secrets = secrets
             .chain(self.basic_auth.iter().flat_map(|basic| &basic.password))
@@ -110,13 +135,56 @@ impl Destination {
         secrets
             .cloned()
             .chain(pem)
+            .chain(
+                self.kafka
+                    .as_deref()
+                    .into_iter()
+                    .flat_map(KafkaTable::references),
+            )
             .chain(self.proxy.as_deref().and_then(SecretRef::parse))
+            .chain(
+                self.url
+                    .as_deref()
+                    .and_then(|url| SecretRef::parse(url.trim())),
+            )
+            .chain(
+                self.template
+                    .iter()
+                    .flat_map(|template| template.secret_fields.values().cloned()),
+            )
+            .chain(
+                self.refetch
+                    .iter()
+                    .flat_map(|refetch| refetch.as_destination(None).references()),
+            )
+            .chain(
+                self.transform_file()
+                    .map(|path| SecretRef::File(path.into())),
+            )
+            .collect()
     }
 }
 
-/// Converts the location of PEM text, which is a path or a secret reference.
-pub(in crate::config) fn pem_reference(location: &str) -> SecretRef {
-    SecretRef::parse(location).unwrap_or_else(|| SecretRef::File(location.into()))
+impl RefetchTable {
+    /// Returns the settings of an HTTP destination that reaches `origin` in the same way.
+    pub fn as_destination(&self, origin: Option<&str>) -> Destination {
+        Destination {
+            url: origin.map(str::to_owned),
+            headers: self.headers.clone(),
+            secret_headers: self.secret_headers.clone(),
+            basic_auth: self.basic_auth.clone(),
+            oauth2: self.oauth2.clone(),
+            certificate_authorities: self.certificate_authorities.clone(),
+            proxy: self.proxy.clone(),
+            allow_private: self.allow_private,
+            timeout: self.timeout,
+            max_concurrent: usize::MAX,
+            max_per_second: self.max_per_second,
+            breaker_failures: self.breaker_failures,
+            breaker_rest: self.breaker_rest,
+            ..Destination::default()
+        }
+    }
 }
 
 impl Default for Destination {
@@ -125,10 +193,16 @@ impl Default for Destination {
             url: None,
             database: None,
             queue: None,
+            kafka: None,
             function: None,
             inbox: None,
             first_sequence: None,
             merge: None,
+            refetch: None,
+            transform: None,
+            transform_options: TransformOptions::default(),
+            template: None,
+            notify_after: None,
             secrets: Vec::new(),
             request: None,
             wrap_cloudevents: false,
@@ -151,35 +225,6 @@ impl Default for Destination {
             breaker_rest: None,
         }
     }
-}
-
-/// The credentials for HTTP basic authentication.
-#[derive(Default, Hash, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub(in crate::config) struct BasicAuth {
-    /// The user name. Required.
-    pub user: Option<String>,
-    /// A secret reference to the password. Required.
-    pub password: Option<SecretRef>,
-}
-
-/// The OAuth2 client with which the worker obtains [access tokens](../guides/destinations.md#authentication).
-#[derive(Default, Hash, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub(in crate::config) struct OAuth2 {
-    /// The URL of the token endpoint. Required.
-    pub token_url: Option<String>,
-    /// The client's id. Required.
-    pub client_id: Option<String>,
-    /// A secret reference to the client's secret. Required.
-    pub client_secret: Option<SecretRef>,
-    /// The scopes to request. Default: none.
-    pub scopes: Vec<String>,
-    /// Further parameters of the token request, such as `audience` or `resource`. Default: none.
-    pub parameters: BTreeMap<String, String>,
-    /// Where the token request carries the client's id and secret: `"basic"` for the `Authorization` header, or
-    /// `"body"` for the form. Default `"basic"`.
-    pub credentials: Option<ClientAuthentication>,
 }
 
 /// A table in [a warehouse](../guides/warehouse.md). The table is in the destination's `database`, is in the `duckdb`

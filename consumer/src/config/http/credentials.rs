@@ -55,6 +55,26 @@ pub(super) fn read(
         let added = add_header(options, written, (name, value.as_bytes()), false);
         loader.take(&at, added);
     }
+    for (name, place) in written
+        .template
+        .iter()
+        .flat_map(|template| &template.secret_fields)
+    {
+        let value = secret(
+            &at("template").then("secret_fields").then(name),
+            Some(place),
+            loader,
+        );
+        let value = value.as_ref().map_or(&b"***"[..], SecretValue::expose);
+        options.redactor.add(value);
+        let quoted = |text: &str| Zeroizing::new(serde_json::to_string(text).unwrap_or_default());
+        options.secret_fields.extend([
+            ",",
+            &quoted(name),
+            ":",
+            &quoted(&String::from_utf8_lossy(value)),
+        ]);
+    }
     for (name, place) in &written.secret_headers {
         let at = at("secret_headers").then(name);
         if let Some(value) = secret(&at, Some(place), loader) {

@@ -18,7 +18,7 @@ const NO_CERTIFICATE: &str = "no valid certificate was found\n\
     hint: use PEM format (-----BEGIN CERTIFICATE-----), saved as ASCII or UTF-8";
 
 /// Reads the settings. A setting that has an error is left out, and the error is recorded.
-pub(super) fn read(
+pub(in crate::config) fn read(
     written: &Written,
     at: impl Fn(&str) -> KeyPath,
     loader: &mut Loader<'_>,

@@ -70,11 +70,26 @@ impl Redactor {
 
     /// Adds the values in a URL's query that are long enough to be tokens.
     pub fn add_query(&mut self, url: &Uri) {
-        let pairs = url.query().unwrap_or_default().split('&');
+        self.add_query_values(url.query().unwrap_or_default());
+    }
+
+    pub fn add_query_values(&mut self, query: &str) {
+        let pairs = query.split('&');
         let values = pairs.filter_map(|pair| Some(pair.split_once('=')?.1));
         for value in values.filter(|value| value.len() >= 2 * MIN_PART) {
             self.add(value.as_bytes());
             self.add(&percent_decode_str(value).collect::<Vec<_>>());
+        }
+    }
+
+    /// Adds the segments of a URL's path that are long enough to be tokens.
+    pub fn add_path(&mut self, url: &Uri) {
+        for segment in url
+            .path()
+            .split('/')
+            .filter(|segment| segment.len() > MIN_PART)
+        {
+            self.add(segment.as_bytes());
         }
     }
 

@@ -3,14 +3,15 @@
 
 use std::time::{Duration, SystemTime};
 
+use bytes::Bytes;
 use http::header::{DATE, HeaderName, LOCATION, RETRY_AFTER};
 use http::{HeaderMap, Response, StatusCode};
-use http_body_util::BodyExt as _;
+use http_body_util::{BodyExt as _, LengthLimitError, Limited};
 use hyper::body::Incoming;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout, timeout_at};
 
 use super::status::StatusRules;
-use crate::outcome::{FailedAttempt, ResponseCapture};
+use crate::outcome::{FailedAttempt, Failure, FailureCause, ResponseCapture};
 
 /// The maximum number of bytes of the body that are included in an error message.
 const KEPT: usize = 4 << 10;
@@ -52,6 +53,28 @@ pub(super) async fn judge(
         }
     };
     Err(rules.classify(status, reason, retry_after(&head.headers, now)))
+}
+
+/// Reads the whole body of a refetched resource.
+pub(super) async fn read_whole(
+    response: Response<Incoming>,
+    limit: usize,
+    deadline: Instant,
+    rules: &StatusRules,
+) -> Result<Response<Bytes>, FailedAttempt> {
+    let (head, body) = response.into_parts();
+    match timeout_at(deadline, Limited::new(body, limit).collect()).await {
+        Ok(Ok(body)) => Ok(Response::from_parts(head, body.to_bytes())),
+        Ok(Err(error)) if error.is::<LengthLimitError>() => Err(Failure::Permanent(format!(
+            "the response exceeds the limit of {limit} bytes (`refetch.max_body`)"
+        ))
+        .into()),
+        Ok(Err(error)) => Err(rules.without_response(FailureCause::Closed, error.to_string())),
+        Err(_) => Err(rules.without_response(
+            FailureCause::Timeout,
+            "the response did not end within the timeout".into(),
+        )),
+    }
 }
 
 /// Reads a body until it ends or reaches the size or time limit.

@@ -63,6 +63,7 @@ pub(super) fn sign(
     headers: &mut HeaderMap,
     secrets: &[Secret],
     event: &Received<'_>,
+    body: &[u8],
     now: SystemTime,
 ) -> Result<(), InvalidHeaderValue> {
     if secrets.is_empty() {
@@ -74,7 +75,7 @@ pub(super) fn sign(
     for key in secrets.iter().flat_map(|secret| &secret.0) {
         let mut context = hmac::Context::with_key(key);
         context.update(prefix.as_bytes());
-        context.update(&event.body);
+        context.update(body);
         signatures.push_str(if signatures.is_empty() { "v1," } else { " v1," });
         BASE64.encode_append(context.sign().as_ref(), &mut signatures);
     }

@@ -32,18 +32,26 @@ pub(crate) struct Transport {
 impl Transport {
     /// Returns a client for the destination.
     pub fn client(&self, connect_timeout: Duration, allow_private: bool) -> LazyClient {
-        let roots = self.trusted.is_none().then(tls::shared_system_roots);
-        self.lazy(
-            roots.unwrap_or_else(no_roots),
-            connect_timeout,
-            allow_private,
-        )
+        self.lazy(self.roots(), connect_timeout, allow_private)
     }
 
     /// Returns a client for the token endpoint. It always trusts the system's certificate authorities, because
     /// an application with a private certificate often uses a public identity provider.
     pub fn token_client(&self, connect_timeout: Duration, allow_private: bool) -> LazyClient {
         self.lazy(tls::shared_system_roots(), connect_timeout, allow_private)
+    }
+
+    /// Returns the TLS settings for a protocol other than HTTP.
+    pub fn tls_config(&self) -> ClientConfig {
+        self.tls(&self.roots())
+    }
+
+    fn roots(&self) -> Arc<RootCertStore> {
+        if self.trusted.is_none() {
+            tls::shared_system_roots()
+        } else {
+            RootCertStore::empty().into()
+        }
     }
 
     fn lazy(
@@ -86,10 +94,6 @@ impl Transport {
             None => tls.with_no_client_auth(),
         }
     }
-}
-
-fn no_roots() -> Arc<RootCertStore> {
-    RootCertStore::empty().into()
 }
 
 /// Applies the private-address filter to a URL with an IP address, which no resolver sees.

@@ -92,7 +92,7 @@ impl Fleet {
         work.reload(Routing::new(
             destinations,
             BTreeMap::new(),
-            routes,
+            crate::route::RouteIndex::new(routes),
             Backoff::default(),
         ));
     }

@@ -97,6 +97,9 @@ pub(crate) struct EntryRoute {
     pub kind: String,
     /// The other destinations, each of which has received the event or has an entry of its own.
     pub others: Vec<String>,
+    /// The digest of the destination's filters, if they had yet to run when the entry was added.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pending_filters: Option<u64>,
 }
 
 /// States that a change of the routes has kept events from a destination, although their [`EntryRoute::others`] name it.
@@ -138,6 +141,9 @@ pub(crate) struct KeyRecord {
     pub earlier_routes: Vec<EntryRoute>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub departures: Vec<Departure>,
+    /// Set instead of entries in the record of an incident; see `notify::store`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub incident: Option<Box<str>>,
 }
 
 impl KeyRecord {

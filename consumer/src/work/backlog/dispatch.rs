@@ -25,9 +25,11 @@ use crate::parking::backlog::record::{
 use crate::parking::backlog::store::KeyLookup;
 use crate::parking::command::Change;
 use crate::parking::{FailureRecord, Parking, ParkingError};
+use crate::reshape::input::InputCache;
+use crate::routing::filter::FilterResult;
 use crate::routing::{ActiveDestination, Routing};
 use crate::work::attempts::{AttemptResult, Origin, Selection, Undelivered};
-use crate::work::delivery::{NO_ROUTE, unattempted};
+use crate::work::delivery::{NO_ROUTE, done_label, unattempted};
 use crate::work::{WorkError, WorkLease, report_parked};
 use crate::{failpoint, guard};
 
@@ -61,6 +63,8 @@ pub(crate) struct DispatchProgress {
     pub done: Vec<String>,
     /// Whether a progress record was written.
     pub is_noted: bool,
+    /// Whether filters have excluded any destination.
+    pub is_filtered: bool,
     pub outcome: DispatchOutcome,
     /// The number of destinations that are not done.
     remaining: usize,
@@ -70,8 +74,7 @@ impl DispatchProgress {
     /// Returns the value of the `outcome` label.
     pub fn label(&self) -> &'static str {
         match self.outcome {
-            DispatchOutcome::Done if self.done.is_empty() => "dropped",
-            DispatchOutcome::Done => "done",
+            DispatchOutcome::Done => done_label(&self.done, self.is_filtered),
             DispatchOutcome::Backlogged => "backlogged",
             DispatchOutcome::Followed => "followed",
             DispatchOutcome::Parked => "parked",
@@ -120,9 +123,11 @@ struct Dispatch<'a, D, P, H> {
     worker: &'a BacklogWorker<D, P>,
     routing: &'a Routing<D>,
     event: &'a Event,
-    message: &'a Arc<Message>,
+    message: &'a Arc<(Message, InputCache)>,
     received: &'a Received<'a>,
     selected: &'a [&'a str],
+    /// The selected destinations whose filters have yet to run.
+    undecided: &'a [&'a str],
     records: &'a [KeyRecord],
     hold: &'a H,
     /// Held while the progress record is written, because each write replaces the whole record.
@@ -139,25 +144,37 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         mode: &DispatchMode,
         hold: &Arc<H>,
     ) -> Result<Result<DispatchProgress, FailureRecord>, WorkError> {
-        let (message, routing) = (Arc::new(event.whole()), self.work.routing.load_full());
-        let received = match Received::read_unresolved(&message) {
+        let (message, routing) = (
+            Arc::new((event.whole(), InputCache::default())),
+            self.work.routing.load_full(),
+        );
+        let received = match Received::read_unresolved(&message.0) {
             Ok(received) => received,
             Err(error) => return Ok(Err(unattempted(error.to_string()))),
         };
-        let selected = match mode {
-            DispatchMode::Held(backlog) => Some(
-                lookup
+        let result = match mode {
+            DispatchMode::Held(backlog) => Some(FilterResult {
+                selected: lookup
                     .done
                     .iter()
                     .chain([backlog])
                     .map(String::as_str)
                     .collect(),
-            ),
-            _ => routing.route(&received),
+                ..FilterResult::default()
+            }),
+            _ => routing.filter(&received, (!event.is_large()).then_some(&message.1)),
         };
-        let Some(selected) = selected else {
+        let Some(FilterResult {
+            selected,
+            excluded,
+            undecided,
+        }) = result
+        else {
             return Ok(Err(unattempted(NO_ROUTE.into())));
         };
+        if !matches!(mode, DispatchMode::ExistingOnly) {
+            self.work.telemetry.filtered(&received, &excluded);
+        }
         if !lookup.done.is_empty() && !matches!(mode, DispatchMode::Held(_)) {
             let write =
                 || self.record_unreached(event.group(), received.kind, &selected, &lookup.done);
@@ -178,11 +195,13 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             message: &message,
             received: &received,
             selected: &selected,
+            undecided: &undecided,
             records: &lookup.records,
             hold,
             progress: Mutex::new(DispatchProgress {
                 done: lookup.done.clone(),
                 remaining: targets.len(),
+                is_filtered: !excluded.is_empty(),
                 ..DispatchProgress::default()
             }),
         };
@@ -226,6 +245,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             source: received.source.to_owned(),
             kind: received.kind.to_owned(),
             others,
+            pending_filters: None,
         };
         let failed = match &reason {
             AddReason::Failed(failed) => Some(failed.clone()),
@@ -294,7 +314,9 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
             }
             // A slow destination that is the worker's only one delays nobody else.
             let is_slow = !lease.has_failed() && !active.destination.breaker.is_open();
-            let may_move = !is_slow || self.worker.work.routing.load().has_several_destinations();
+            let may_move = !is_slow
+                || active.is_refetch_suspended() == Some(true)
+                || self.worker.work.routing.load().has_several_destinations();
             let is_due = active.destination.breaker.is_open() || patience.has_ended();
             if !(may_move && is_due && self.hold.lasts().await) {
                 continue;
@@ -319,7 +341,9 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
                 Ok(Some(AddReason::Waiting(delay, history)))
             }
             // The entry is routed again when it is due.
-            Err(Undelivered::Deselected) => Ok(Some(AddReason::Waiting(Duration::ZERO, None))),
+            Err(Undelivered::Deselected | Undelivered::Filtered) => {
+                Ok(Some(AddReason::Waiting(Duration::ZERO, None)))
+            }
         }
     }
 
@@ -331,14 +355,18 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
         lease: Arc<MovableLease<H>>,
     ) -> BoxFuture<'static, AttemptResult> {
         let (work, message) = (Arc::clone(&self.worker.work), Arc::clone(self.message));
+        let passed = (!self.undecided.contains(&name))
+            .then(|| self.routing.filters_digest(self.received, name));
         let (name, version) = (name.to_owned(), self.routing.version);
         Box::pin(async move {
-            let received = Received::read_unresolved(&message);
+            let received = Received::read_unresolved(&message.0);
             let received =
                 received.map_err(|error| Undelivered::Failed(unattempted(error.to_string())))?;
             let selection = Selection {
                 name: &name,
-                message: &message,
+                message: &message.0,
+                cache: &message.1,
+                passed,
                 version,
                 history: None,
             };
@@ -393,6 +421,25 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
         Ok(())
     }
 
+    fn entry_for(&self, event: &Event, target: &Target<'_>, reason: AddReason) -> NewEntry {
+        // A destination whose copy waits in another backlog is left out, because that copy may never reach it.
+        let others = self.selected.iter().filter(|name| {
+            !target.serves.contains(name)
+                && predecessor(self.routing, self.selected, self.records, name).is_none()
+        });
+        let others = others.map(|name| (*name).to_owned()).collect();
+        let mut new =
+            self.worker
+                .new_entry((event, self.received), target.destination, others, reason);
+        self.routing.note_undecided(
+            &mut new.entry.route,
+            self.received,
+            target.destination,
+            self.undecided,
+        );
+        new
+    }
+
     /// Adds the event to the target's backlog.
     async fn add(
         &self,
@@ -400,16 +447,8 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
         reason: AddReason,
     ) -> Result<(KeyBacklog, NewEntry), WorkError> {
         let BacklogWorker { work, runtime } = self.worker;
-        // A destination whose copy waits in another backlog is left out, because that copy may never reach it.
-        let others = self.selected.iter().filter(|name| {
-            !target.serves.contains(name)
-                && predecessor(self.routing, self.selected, self.records, name).is_none()
-        });
-        let others = others.map(|name| (*name).to_owned()).collect();
         let event = work.keep_held(self.event, &**self.hold).await?;
-        let mut new =
-            self.worker
-                .new_entry((&event, self.received), target.destination, others, reason);
+        let mut new = self.entry_for(&event, target, reason);
         let id = BacklogId::new(self.event.group(), target.destination);
         let mut key = runtime.backlog.key(id, target.record.cloned());
         self.check_enabled(&key)?;

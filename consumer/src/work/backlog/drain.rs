@@ -17,6 +17,7 @@ use crate::failpoint;
 use crate::parking::backlog::key::{KeyBacklog, Release};
 use crate::parking::backlog::record::{BacklogId, BacklogState, KeyRecord, PlacedEntry};
 use crate::parking::{FailureRecord, Parking, ParkingError};
+use crate::reshape::input::InputCache;
 use crate::routing::tenant::{TenantMode, held_backlog};
 use crate::work::attempts::{AttemptResult, Origin, Selection, Undelivered, removal_message};
 use crate::work::delivery::{NO_ROUTE, unattempted};
@@ -42,6 +43,8 @@ pub(super) enum EntryResult {
     Rerouted,
     /// No destination to which the entry is now routed is still waiting for the event.
     Dropped,
+    /// Like `Dropped`, because of filters.
+    Filtered,
     Kept(Release),
 }
 
@@ -53,9 +56,24 @@ impl From<AttemptResult> for EntryResult {
             Err(Undelivered::Deferred(delay, history)) => {
                 Self::Kept(Release::Later(delay, history))
             }
-            Err(Undelivered::Cancelled | Undelivered::Deselected) => Self::Kept(Release::Unchanged),
+            Err(Undelivered::Cancelled | Undelivered::Deselected | Undelivered::Filtered) => {
+                Self::Kept(Release::Unchanged)
+            }
         }
     }
+}
+
+/// Waits until the rate of an operator's retry allows the key's next entry.
+async fn wait_for_rate(
+    record: &KeyRecord,
+    [own, shared]: [&RateSchedule; 2],
+    lease: &EntryLease<'_>,
+) {
+    let schedule = if record.rate.is_shared { shared } else { own };
+    lease
+        .over()
+        .run_until_cancelled(schedule.turn(record.rate.per_second))
+        .await;
 }
 
 impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
@@ -203,11 +221,11 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         let Some(selected) = routing.route(&received) else {
             return park(unattempted(NO_ROUTE.into())).await;
         };
+        let leave = |is_filtered| {
+            Box::pin(self.leave(record, entry, (&message, &received), is_filtered, lease))
+        };
         let Some(active) = active.filter(|_| selected.contains(&name)) else {
-            return match lease.lasts().await {
-                true => self.reroute(record, entry, &received, &selected).await,
-                false => Ok(EntryResult::Kept(Release::Unchanged)),
-            };
+            return leave(false).await;
         };
         // Taking the lease before the destination's turn keeps the destination busy during the write. It is postponed if
         // the wait may be long, or must not count as an interrupted attempt.
@@ -219,6 +237,8 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             message: &message,
             version: routing.version,
             history,
+            cache: &InputCache::default(),
+            passed: None,
         };
         let origin = match reason {
             DrainReason::Due(_) if is_eager && !lease.lasts().await => {
@@ -226,15 +246,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             }
             DrainReason::Due(_) => Origin::Backlog,
             DrainReason::Retry(shared) => {
-                let schedule = if record.rate.is_shared {
-                    shared
-                } else {
-                    own_rate
-                };
-                lease
-                    .over()
-                    .run_until_cancelled(schedule.turn(record.rate.per_second))
-                    .await;
+                wait_for_rate(record, [own_rate, shared], lease).await;
                 Origin::Replay
             }
         };
@@ -243,6 +255,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         match Box::pin(self.work.attempts(selection, &received, origin, lease)).await {
             // The event may have expired while it was waiting without the lease.
             Err(Undelivered::Failed(failed)) => park(failed).await,
+            Err(Undelivered::Filtered) => leave(true).await,
             result => Ok(result.into()),
         }
     }
@@ -287,7 +300,10 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                 Some(Release::Parked(failed.clone().after(earlier)))
             }
             EntryResult::Kept(release) => Some(release.clone()),
-            EntryResult::Delivered | EntryResult::Rerouted | EntryResult::Dropped => None,
+            EntryResult::Delivered
+            | EntryResult::Rerouted
+            | EntryResult::Dropped
+            | EntryResult::Filtered => None,
         };
         if release.is_none() {
             self.work
@@ -335,6 +351,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                 self.work.telemetry.event(by_state("drained", "retried"));
             }
             (EntryResult::Dropped, _) => self.work.telemetry.event("dropped"),
+            (EntryResult::Filtered, _) => self.work.telemetry.event("filtered"),
             (_, Some(Release::Parked(failed))) if is_retry => {
                 report_failed_again(&self.work.telemetry, event, failed);
             }

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use hookgate_message::Received;
+use hookgate_message::{Message, Received};
+use hookgate_payloads::PayloadError;
 
 use super::BacklogWorker;
 use super::drain::EntryResult;
@@ -14,7 +15,11 @@ use crate::parking::backlog::record::{
     BacklogEntry, BacklogId, BacklogState, KeyRecord, PlacedEntry,
 };
 use crate::parking::{Parking, ParkingError};
+use crate::reshape::input::InputCache;
+use crate::reshape::script::any_passes;
 use crate::routing::Routing;
+use crate::routing::filter::FilterResult;
+use crate::work::WorkLease;
 use crate::work::delivery::unattempted;
 
 /// How long an entry waits for another backlog of its key that is making progress.
@@ -77,9 +82,94 @@ fn wait_for(record: &KeyRecord, other: &KeyRecord) -> EntryResult {
 }
 
 impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
+    /// Routes an entry again, and moves it. `is_filtered` says that the filters of its own destination exclude it.
+    pub(super) async fn leave(
+        &self,
+        record: &KeyRecord,
+        entry: &PlacedEntry,
+        (message, received): (&Message, &Received<'_>),
+        is_filtered: bool,
+        lease: &impl WorkLease,
+    ) -> Result<EntryResult, ParkingError> {
+        let (routing, name) = (self.work.routing.load_full(), &*record.id.destination);
+        if !lease.lasts().await {
+            return Ok(EntryResult::Kept(Release::Unchanged));
+        }
+        // The filters ran late but have not changed, so the other destinations have been dealt with.
+        if is_filtered
+            && entry.entry.route.pending_filters == Some(routing.filters_digest(received, name))
+        {
+            self.work.telemetry.filtered(received, &[name]);
+            return Ok(EntryResult::Filtered);
+        }
+        let Some(FilterResult {
+            selected, excluded, ..
+        }) = self.filter_fully(&routing, message, received).await
+        else {
+            return Ok(later(LONG_WAIT));
+        };
+        // The routes have changed again.
+        if selected.contains(&name) {
+            return Ok(later(SHORT_WAIT));
+        }
+        let (result, telemetry) = (
+            self.reroute(record, entry, received, &selected).await?,
+            &self.work.telemetry,
+        );
+        match result {
+            EntryResult::Kept(_) => {}
+            _ if is_filtered => telemetry.filtered(received, &[name]),
+            _ if selected.is_empty() && excluded.is_empty() => {
+                telemetry.history.dropped_by_routes(&entry.entry.event);
+            }
+            _ => {
+                telemetry.history.rerouted(&entry.entry.event, name);
+                telemetry.filtered(received, &excluded);
+            }
+        }
+        Ok(match result {
+            EntryResult::Dropped if !excluded.is_empty() => EntryResult::Filtered,
+            other => other,
+        })
+    }
+
+    /// Decides all filters, because an entry could otherwise move back and forth between destinations that both exclude it. A
+    /// destination whose filter fails stays selected, and parks the event. Returns `None` if the entry has to wait.
+    async fn filter_fully<'a>(
+        &self,
+        routing: &'a Routing<D>,
+        message: &Message,
+        received: &Received<'_>,
+    ) -> Option<FilterResult<'a>> {
+        let cache = InputCache::default();
+        let mut result = routing.filter(received, message.object().is_none().then_some(&cache))?;
+        if result.undecided.is_empty() {
+            return Some(result);
+        }
+        // Slow filters must not hold all the memory for large bodies.
+        let share = match message.object() {
+            Some(_) => self.runtime.large_reroutes.acquire().await.ok(),
+            None => None,
+        };
+        let fetched = match self.work.fetch(message, share).await {
+            Ok(fetched) => fetched,
+            Err(PayloadError::Unavailable { .. }) => return None,
+            Err(_) => return Some(result),
+        };
+        let event =
+            Received::read(fetched.as_ref().map_or(message, |fetched| &fetched.message)).ok()?;
+        for name in std::mem::take(&mut result.undecided) {
+            if any_passes(&routing.filters(&event, name), &event, &cache).await == Ok(false) {
+                result.selected.retain(|other| *other != name);
+                result.excluded.push(name);
+            }
+        }
+        Some(result)
+    }
+
     /// Adds an entry to the backlogs of the destinations in `selected` that do not have the event yet. The caller holds
     /// the lease on `record`.
-    pub(super) async fn reroute(
+    async fn reroute(
         &self,
         record: &KeyRecord,
         entry: &PlacedEntry,
@@ -148,11 +238,6 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             .any(|current| current.id == *id && current.served(&stored.route) != served)
         {
             return Ok(later(SHORT_WAIT));
-        }
-        let history = &self.work.telemetry.history;
-        match selected.is_empty() {
-            true => history.dropped_by_routes(&stored.event),
-            false => history.rerouted(&stored.event, &id.destination),
         }
         failpoint::here(failpoint::AFTER_REROUTE);
         Ok(match successors.is_empty() {

@@ -110,3 +110,26 @@ fn a_stored_secret_is_kept_unless_it_is_replaced_or_removed() {
         );
     }
 }
+
+#[test]
+fn a_template_keeps_its_line_breaks_until_it_is_changed() {
+    let inputs = || {
+        [
+            input("t.body", InputKind::Multiline),
+            input("o", InputKind::Json),
+        ]
+    };
+    let settings = json!({ "t": { "body": "\na\r\nb\n", "other": 1 }, "o": { "a": [1] } });
+    assert_eq!(
+        submit(inputs(), &settings, "t.body=a%0D%0Ab%0D%0A&o={\"a\":[1]}").unwrap(),
+        settings
+    );
+    assert_eq!(
+        submit(inputs(), &settings, "t.body=a%0D%0Ac").unwrap(),
+        json!({ "t": { "body": "a\nc", "other": 1 } })
+    );
+    assert_eq!(
+        submit(inputs(), &settings, "o=[]").unwrap_err().errors[0].field,
+        "o"
+    );
+}

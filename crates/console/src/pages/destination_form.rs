@@ -1,5 +1,9 @@
-//! The form of a tenant's HTTP destination.
+//! The form of a tenant's destination.
 
+mod brokers;
+mod reshape;
+
+use maud::html;
 use serde_json::Value;
 
 use super::editor::{Draft, ObjectForm};
@@ -13,12 +17,29 @@ fn secret(path: &[&str], label: &str) -> Input {
     Input::new(path, label, InputKind::Secret(SecretInput::default()))
 }
 
-fn pem(name: &str, label: &str) -> Input {
+fn text(path: &[&str], label: &str) -> Input {
+    Input::new(path, label, InputKind::Text)
+}
+
+/// Returns an input for each stored entry of a map of secrets, followed by `new`, which adds entries.
+fn secret_entries(new: Input, label: &str, settings: &Value) -> Vec<Input> {
+    let stored = new.value(settings).as_object().into_iter().flatten();
+    let mut inputs: Vec<_> = stored
+        .map(|(name, _)| {
+            let path: Vec<_> = new.path.iter().chain([name]).map(String::as_str).collect();
+            secret(&path, &format!("{label} {name}"))
+        })
+        .collect();
+    inputs.push(new);
+    inputs
+}
+
+fn pem(path: &[&str], label: &str) -> Input {
     let kind = InputKind::Secret(SecretInput {
         is_multiline: true,
         ..SecretInput::default()
     });
-    Input::new(&[name], label, kind).example("-----BEGIN …")
+    Input::new(path, label, kind).example("-----BEGIN …")
 }
 
 fn basics(visit: &Visit) -> Section {
@@ -53,45 +74,47 @@ fn headers(settings: &Value) -> Section {
         Input::new(&["headers"], "Fixed headers", InputKind::Headers)
             .example("X-Environment: production"),
     ];
-    let stored = settings["secret_headers"].as_object().into_iter().flatten();
-    inputs.extend(
-        stored.map(|(name, _)| secret(&["secret_headers", name], &format!("Secret header {name}"))),
-    );
-    inputs.push(
-        Input::new(
-            &["secret_headers"],
-            "New secret headers",
-            InputKind::SecretHeaders,
-        )
-        .example("Authorization: Bearer TOKEN"),
-    );
+    let new = Input::new(
+        &["secret_headers"],
+        "New secret headers",
+        InputKind::SecretHeaders,
+    )
+    .example("Authorization: Bearer TOKEN");
+    inputs.extend(secret_entries(new, "Secret header", settings));
     Section::collapsed("Headers", inputs)
 }
 
-fn delivery(visit: &Visit) -> Section {
+fn delivery(visit: &Visit, is_http: bool) -> Section {
     let mut inputs = vec![
         Input::new(
             &["max_per_second"],
             "Maximum attempts per second",
             InputKind::Number,
         ),
-        Input::new(
-            &["retry_statuses"],
-            "Statuses to retry",
-            InputKind::Statuses,
-        )
-        .example("409, 4xx")
-        .help("These are retried instead of parking the key."),
-        Input::new(&["park_statuses"], "Statuses to park", InputKind::Statuses)
-            .example("501")
-            .help("These park the key immediately."),
-        Input::new(
-            &["request"],
-            "Request",
-            InputKind::Select(&["post", "original"]),
-        )
-        .help("With \"original\", the provider's method, path and query are kept."),
+        text(&["notify_after"], "Notify after")
+            .example("1m")
+            .help("How long attempts must fail before a notification is sent."),
     ];
+    if is_http {
+        inputs.extend([
+            Input::new(
+                &["retry_statuses"],
+                "Statuses to retry",
+                InputKind::Statuses,
+            )
+            .example("409, 4xx")
+            .help("These are retried instead of parking the key."),
+            Input::new(&["park_statuses"], "Statuses to park", InputKind::Statuses)
+                .example("501")
+                .help("These park the key immediately."),
+            Input::new(
+                &["request"],
+                "Request",
+                InputKind::Select(&["post", "original"]),
+            )
+            .help("With \"original\", the provider's method, path and query are kept."),
+        ]);
+    }
     if visit.is_admin() {
         inputs.push(Input::new(&["timeout"], "Timeout", InputKind::Text).example("30s"));
         inputs.push(Input::new(
@@ -103,46 +126,73 @@ fn delivery(visit: &Visit) -> Section {
     Section::collapsed("Rate and retries", inputs)
 }
 
+fn http(visit: &Visit, settings: &Value) -> Vec<Section> {
+    vec![
+        basics(visit),
+        headers(settings),
+        Section::collapsed(
+            "Basic authentication",
+            [
+                text(&["basic_auth", "user"], "User"),
+                secret(&["basic_auth", "password"], "Password"),
+            ],
+        ),
+        Section::collapsed(
+            "OAuth2 client credentials",
+            [
+                text(&["oauth2", "token_url"], "Token endpoint"),
+                text(&["oauth2", "client_id"], "Client id"),
+                secret(&["oauth2", "client_secret"], "Client secret"),
+                Input::new(&["oauth2", "scopes"], "Scopes", InputKind::List)
+                    .help("Separate them with commas."),
+            ],
+        ),
+        Section::collapsed(
+            "TLS",
+            [
+                pem(
+                    &["certificate_authorities"],
+                    "Certificate authorities to trust",
+                ),
+                pem(&["client_certificate"], "Client certificate"),
+                pem(&["client_key"], "Client key"),
+            ],
+        ),
+    ]
+}
+
 impl ObjectForm for DestinationForm {
     const NOUN: &str = "destination";
     const ON_DELETION: &str =
         "The events in its backlog will be parked. This fails while a route uses the destination.";
 
     async fn describe(visit: &Visit, draft: &mut Draft) -> Result<()> {
-        let text = |path: &[&str], label| Input::new(path, label, InputKind::Text);
-        draft.sections = vec![
-            basics(visit),
-            headers(&draft.settings),
-            Section::collapsed(
-                "Basic authentication",
-                [
-                    text(&["basic_auth", "user"], "User"),
-                    secret(&["basic_auth", "password"], "Password"),
-                ],
-            ),
-            Section::collapsed(
-                "OAuth2 client credentials",
-                [
-                    text(&["oauth2", "token_url"], "Token endpoint"),
-                    text(&["oauth2", "client_id"], "Client id"),
-                    secret(&["oauth2", "client_secret"], "Client secret"),
-                    Input::new(&["oauth2", "scopes"], "Scopes", InputKind::List)
-                        .help("Separate them with commas."),
-                ],
-            ),
-            Section::collapsed(
-                "TLS",
-                [
-                    pem(
-                        "certificate_authorities",
-                        "Certificate authorities to trust",
-                    ),
-                    pem("client_certificate", "Client certificate"),
-                    pem("client_key", "Client key"),
-                ],
-            ),
-            delivery(visit),
-        ];
+        let settings = &draft.settings;
+        let requested = visit
+            .fields
+            .get("kind")
+            .filter(|_| draft.is_new() && visit.is_admin());
+        let is_kind = |kind: &str| requested == Some(kind) || !settings[kind].is_null();
+        let (mut sections, is_http) = if is_kind("queue") {
+            (brokers::queue(), false)
+        } else if is_kind("kafka") {
+            (brokers::kafka(), false)
+        } else {
+            (http(visit, settings), true)
+        };
+        sections.extend(visit.is_admin().then(|| reshape::refetch(settings)));
+        sections.extend([
+            reshape::transform(visit),
+            reshape::template(settings, is_http),
+            delivery(visit, is_http),
+        ]);
+        draft.sections = sections;
+        if is_http && draft.is_new() && visit.is_admin() {
+            let url = visit.link("/new-destination?kind=");
+            draft.introduction = html! {
+                div.introduction { p { "You can also deliver to " a href={ (url) "queue" } { "an SQS queue" } " or " a href={ (url) "kafka" } { "a Kafka topic" } "." } }
+            };
+        }
         Ok(())
     }
 }

@@ -10,7 +10,8 @@ use serde_json::json;
 use super::{event, setup};
 use crate::client::{Problem, Result};
 use crate::model::{
-    Backlog, DestinationStatus, Health, LatestResults, List, TenantObject, TestResult,
+    Backlog, DestinationStatus, Health, LatestResults, List, ObjectSettings, TenantObject,
+    TestResult,
 };
 use crate::view::components::{action_button, badge, empty, notice, table};
 use crate::view::format::{ago, number};
@@ -197,6 +198,32 @@ async fn own_backlog(visit: &Visit, path: &str, name: &str) -> Result<Result<Lis
     }
 }
 
+/// Shows where events go, and the steps that change them first.
+fn target(settings: &ObjectSettings) -> Markup {
+    let (kind, address) = match (&settings.url, &settings.queue, &settings.kafka) {
+        (Some(url), ..) => ("URL", url.clone()),
+        (_, Some(queue), _) => ("SQS queue", queue.clone()),
+        (.., Some(kafka)) => (
+            "Kafka topic",
+            format!("{} at {}", kafka.topic, kafka.brokers.join(", ")),
+        ),
+        _ => ("Target", "Set by the operator".into()),
+    };
+    let steps = [
+        settings.refetch.map(|_| "refetch".to_owned()),
+        settings
+            .transform
+            .as_ref()
+            .map(|name| format!("transform ({name})")),
+        settings.template.map(|_| "template".to_owned()),
+    ];
+    let steps: Vec<_> = steps.into_iter().flatten().collect();
+    html! {
+        div.whole { dt { (kind) } dd.mono { bdi { (address) } } }
+        @if !steps.is_empty() { div.whole { dt { "Before sending" } dd { bdi { (steps.join(", then ")) } } } }
+    }
+}
+
 async fn details(visit: &Visit, message: Markup) -> Result<Reply> {
     let path = format!("/destinations/{}", segment(&visit.object));
     // The API does not show the settings of a global destination.
@@ -231,16 +258,19 @@ async fn details(visit: &Visit, message: Markup) -> Result<Reply> {
             div { dt { "Circuit" } dd { (destination.circuit()) } }
             div { dt { "Backlog" } dd { (destination.backlog.map_or("–".into(), number)) } }
             div { dt { "Last delivery" } dd { @if destination.has_history { (ago(latest.succeeded_at, visit.now)) } @else { "–" } } }
-            @if let Some(url) = object.as_ref().and_then(|object| object.settings.url.as_ref()) { div.whole { dt { "URL" } dd.mono { bdi { (url) } } } }
+            @if let Some(object) = &object { (target(&object.settings)) }
         }
         (failure.unwrap_or_default())
     };
     let (url, only_this) = (visit.link(&path), [("destination", &visit.object)]);
+    let can_test = object
+        .as_ref()
+        .is_none_or(|object| object.settings.url.is_some());
     let actions = html! {
         a.button href=(with_query(&visit.link("/events"), &only_this)) { "Events" }
         @if visit.can_act() {
             @if object.is_some_and(|object| object.managed_by == "api") { a.button href={ (url) "/edit" } { "Edit" } }
-            (action_button(&url, "test", "Send a test event", "", &[]))
+            @if can_test { (action_button(&url, "test", "Send a test event", "", &[])) }
             @if destination.is_paused { (action_button(&url, "resume", "Resume", "primary", &[])) } @else { (action_button(&url, "pause", "Pause", "", &[])) }
         }
     };

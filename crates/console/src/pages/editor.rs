@@ -89,7 +89,7 @@ fn page<F: ObjectForm>(
     problem: Option<&Problem>,
 ) -> Result<Reply> {
     let (noun, is_new) = (F::NOUN, draft.is_new());
-    let mut hidden = visit.fields.select(&["provider"]);
+    let mut hidden = visit.fields.select(&["provider", "kind"]);
     // A form that is shown again keeps the tag of the object that the visitor first saw.
     let etag = visit.fields.get("etag").or(draft.etag.as_deref());
     hidden.extend(etag.map(|etag| ("etag", etag)));

@@ -108,6 +108,7 @@ fn actions(visit: &Visit, event: &Event, has_body: bool) -> Markup {
         @if event.state.as_deref() == Some("parked") { a.button href=(parked::url(&event.tenant, &event.group)) { "Open the parked key" } }
         @if has_body {
             a.button href=(visit.link(&format!("/deliveries/{}/payload", segment(&event.delivery)))) { "Download" }
+            a.button href=(link(Some(&event.tenant), &format!("/deliveries/{}/preview", segment(&event.delivery)))) { "Preview" }
             @if visit.can_act() { a.button.primary href=(link(Some(&event.tenant), &with_query("/replays/new", &only_this))) { "Replay…" } }
         }
     }

@@ -25,11 +25,12 @@ pub(super) const FILTER: [&str; 9] = [
     "until",
 ];
 
-const STATES: [&str; 6] = [
+const STATES: [&str; 7] = [
     "queued",
     "waiting",
     "parked",
     "delivered",
+    "filtered",
     "dropped",
     "rerouted",
 ];

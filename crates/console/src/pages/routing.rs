@@ -21,6 +21,7 @@ fn row(visit: &Visit, route: &TenantObject, can_edit: bool) -> Markup {
             td { @if can_edit { a href=(visit.link(&format!("/routes/{}/edit", segment(&route.name)))) { (route.name) } } @else { (route.name) } }
             td data-label="Source" { (pattern(&route.settings.source)) }
             td data-label="Type" { (pattern(&route.settings.kind)) }
+            td.wide data-label="Filter" { @if let Some(when) = &route.settings.when { code { bdi { (when) } } } @else { span.muted { "None" } } }
             td.wide data-label="To" { @if route.settings.to.is_empty() { span.badge.warn { "Dropped" } } @else { bdi { (route.settings.to.join(", ")) } } }
         }
     }
@@ -35,14 +36,16 @@ pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
             @if routes.items.is_empty() {
                 (empty("There are no routes yet", "A route sends the events that match it to destinations. Add one before the first event arrives."))
             } @else {
-                (table(&["Name", "Source", "Event type", "Destinations"], html! { @for route in &routes.items { (row(&visit, route, can_edit)) } }))
+                (table(&["Name", "Source", "Event type", "Filter", "Destinations"], html! { @for route in &routes.items { (row(&visit, route, can_edit)) } }))
             }
         }
         p.muted { "An event goes to the destinations of all routes that match it, including the operator's routes for all tenants. If none matches, its key is parked." }
     };
-    Page::new("Routes", body)
-        .with_actions(setup::add_button(&visit, "route", can_edit))
-        .into()
+    let actions = html! {
+        @if can_edit { a.button href=(visit.link("/new-route?kind=notifications")) { "Subscribe to notifications" } }
+        (setup::add_button(&visit, "route", can_edit))
+    };
+    Page::new("Routes", body).with_actions(actions).into()
 }
 
 pub(crate) struct RouteForm;
@@ -75,7 +78,16 @@ impl ObjectForm for RouteForm {
 
     async fn describe(visit: &Visit, draft: &mut Draft) -> Result<()> {
         let mut names = destinations(visit).await?;
-        if draft.is_new() && names.len() == 1 {
+        if draft.is_new() && visit.fields.get("kind") == Some("notifications") {
+            draft.name = "notifications".into();
+            draft.settings["type"] = "hookgate.*".into();
+            draft.introduction = html! {
+                div.introduction {
+                    p { "This route gets a notification when a destination fails or recovers, a key is parked, or a source rejects deliveries." }
+                    p { "Use " a href=(visit.link("/new-destination")) { "a separate destination" } " for it. Its template has presets for Slack and PagerDuty." }
+                }
+            };
+        } else if draft.is_new() && names.len() == 1 {
             draft.settings["to"] = json!(names);
         }
         let chosen = draft.settings["to"].as_array().into_iter().flatten();
@@ -90,7 +102,8 @@ impl ObjectForm for RouteForm {
         draft.settings["drop"] = (draft.settings["to"] == json!([])).into();
         draft.sections = vec![Section::open([
             Input::new(&["source"], "Source", InputKind::Text).help("The name of a source, in which * matches any text. Leave it empty for all sources."),
-            Input::new(&["type"], "Event type", InputKind::Text).example("stripe.invoice.*").help("It starts with the provider's name. Leave it empty for all types."),
+            Input::new(&["type"], "Event type", InputKind::Text).example("stripe.invoice.*").help("It starts with the provider's name. Leave it empty for all types. Notifications need a type that starts with \"hookgate.\"."),
+            Input::new(&["when"], "Filter", InputKind::Multiline).example("body.ref == 'refs/heads/main'").help("An expression with the variables body, headers and event. The route takes only the events for which it is true."),
             Input::new(&["to"], "Destinations", InputKind::Choices(names)).help(help),
             Input::new(&["drop"], "Drop the events instead", InputKind::Switch).help("They are delivered only if another route matches them."),
         ])];

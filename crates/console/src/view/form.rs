@@ -48,7 +48,7 @@ impl Control<'_> {
         let invalid = (!self.errors.is_empty()).then_some("true");
         html! {
             @if is_multiline {
-                textarea id=(self.id) name=(input.name()) rows="4" required[is_required] placeholder=(input.example)
+                textarea id=(self.id) name=(input.name()) rows=(value.lines().count().clamp(4, 24)) required[is_required] placeholder=(input.example)
                     aria-describedby=(notes) aria-invalid=[invalid] autocomplete="off" spellcheck="false" { (value) }
             } @else {
                 input id=(self.id) name=(input.name()) type=(if is_secret { "password" } else { "text" }) value=(value) required[is_required]
@@ -135,12 +135,12 @@ impl Render for Control<'_> {
                     @match kind {
                         InputKind::Select(values) => select id=(self.id) name=(name) aria-describedby={ (self.id) "-notes" } {
                             option value="" { "Default" }
-                            @for value in *values { option selected[is_chosen(value)] { (value) } }
+                            @for value in *values { option selected[self.values.iter().any(|chosen| chosen.trim().eq_ignore_ascii_case(value))] { (value) } }
                         },
                         InputKind::File => input id=(self.id) type="file" name=(name) required aria-describedby={ (self.id) "-notes" };,
                         InputKind::Secret(secret) => (self.secret(*secret)),
                         InputKind::SecretHeaders => (self.text_box(true, true)),
-                        other => (self.text_box(false, matches!(other, InputKind::Headers))),
+                        other => (self.text_box(false, matches!(other, InputKind::Headers | InputKind::Multiline | InputKind::Json))),
                     }
                     (self.notes())
                 },

@@ -14,6 +14,7 @@ use super::extract::{ListQuery, Paging};
 use super::reply;
 use super::scoped::Scoped;
 use super::state::ApiState;
+use crate::host::preview::{EventPreview, PreviewInput};
 use crate::operations::events::{self, EventFilter, EventList, RejectedDelivery, Timeline};
 use crate::operations::scope::check_terms;
 use crate::problem::ApiResult;
@@ -22,6 +23,7 @@ pub(super) fn routes() -> OpenApiRouter<Arc<ApiState>> {
     OpenApiRouter::new()
         .routes(routes!(list_events))
         .routes(routes!(get_timeline))
+        .routes(routes!(preview_event))
         .routes(routes!(list_rejections))
         .routes(routes!(list_all_events))
         .routes(routes!(get_any_timeline))
@@ -69,6 +71,34 @@ async fn get_timeline(
 ) -> ApiResult<Response> {
     let timeline = tenant.history(move |store, scope| events::timeline(store, scope, &delivery));
     Ok(reply::json(StatusCode::OK, &timeline.await?))
+}
+
+/// Shows which of the current routes match a stored event, and the requests that would deliver it. Nothing is sent.
+#[utoipa::path(
+    get, path = "/tenants/{tenant}/deliveries/{delivery}/preview", tag = "events", params(("tenant" = String, Path), ("delivery" = String, Path)),
+    responses((status = OK, description = "The preview", body = EventPreview)),
+)]
+async fn preview_event(
+    tenant: Scoped,
+    Path((_, delivery)): Path<(String, String)>,
+) -> ApiResult<Response> {
+    let stored = tenant.history(move |store, scope| events::message(store, scope, &delivery));
+    let Some(message) = stored.await? else {
+        let preview = EventPreview::failed("the history has no payload for this delivery".into());
+        return Ok(reply::json(StatusCode::OK, &preview));
+    };
+    let input = PreviewInput {
+        tenant: tenant.scope.tenant.clone(),
+        config: tenant.scope.config(),
+        is_restricted: tenant.scope.is_restricted(),
+        message,
+    };
+    let result = tenant.delivery(|host| async move { Ok(host.preview(input).await) });
+    let mut preview = result.await?.unwrap_or_else(EventPreview::failed);
+    if let Some(visible) = tenant.scope.visible() {
+        preview.restrict_to(&visible);
+    }
+    Ok(reply::json(StatusCode::OK, &preview))
 }
 
 /// Lists the deliveries that were rejected, newest first.

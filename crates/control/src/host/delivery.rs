@@ -6,6 +6,7 @@ use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use super::preview::{EventPreview, PreviewInput};
 use crate::model::document::TenantConfig;
 use crate::time::Timestamp;
 
@@ -39,6 +40,9 @@ pub trait DeliveryHost {
         name: &str,
         tenant: Option<TenantConfig>,
     ) -> Result<TestResult, DeliveryError>;
+
+    /// Routes an event and builds its requests, without sending any. The error is a message for the client.
+    async fn preview(&self, input: PreviewInput) -> Result<EventPreview, String>;
 
     /// Lists or changes one page of a tenant's parked keys.
     async fn parked(&self, request: ParkedRequest) -> Result<ParkedPage, DeliveryError>;

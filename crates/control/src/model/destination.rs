@@ -1,18 +1,27 @@
-//! The settings of an HTTP destination.
+//! The settings of a destination.
+
+mod kafka;
+mod reshape;
 
 use std::collections::BTreeMap;
 
+use axum::http::Uri;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::NumberOrText;
 use super::secret::{Secret, SecretFields};
+use kafka::KafkaSettings;
+use reshape::{RefetchSettings, TemplateSettings, TransformOptions};
 
-/// A URL to which events are delivered. The fields are the keys of `[tenants.TENANT.destinations.NAME]`.
+/// Replaces a value that a response must not show.
+pub(crate) const HIDDEN: &str = "hidden";
+
+/// A URL, queue or topic to which events are delivered. The fields are the keys of `[tenants.TENANT.destinations.NAME]`.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct DestinationSettings {
-    /// The `http` or `https` URL. Required. To change it, send the destination's secrets again.
+    /// The `http` or `https` URL. Required without `queue` or `kafka`. To change it, send the destination's secrets again.
     pub url: Option<String>,
     /// The secrets with which requests are signed (Standard Webhooks).
     pub secrets: Option<Vec<Secret>>,
@@ -40,6 +49,20 @@ pub(crate) struct DestinationSettings {
     pub park_statuses: Option<Vec<NumberOrText>>,
     /// The maximum number of attempts per second.
     pub max_per_second: Option<u32>,
+    /// The templates from which the request is built.
+    pub template: Option<TemplateSettings>,
+    /// `redact` or `split`. An admin token may also name a WebAssembly file that every process has.
+    pub transform: Option<String>,
+    /// The options of the transform.
+    pub transform_options: Option<TransformOptions>,
+    /// How long attempts must fail before `hookgate.destination.failing` is sent, such as `1m`.
+    pub notify_after: Option<String>,
+    /// Admin only. The request whose response replaces the event's body.
+    pub refetch: Option<RefetchSettings>,
+    /// Admin only. The URL of an SQS queue, instead of `url`.
+    pub queue: Option<String>,
+    /// Admin only. A Kafka topic, instead of `url`.
+    pub kafka: Option<KafkaSettings>,
     /// Admin only. The forward proxy: `environment` or an `http://` URL.
     pub proxy: Option<Secret>,
     /// Admin only. The timeout until the response headers arrive, such as `30s`.
@@ -101,6 +124,10 @@ impl DestinationSettings {
         "retry_statuses",
         "park_statuses",
         "max_per_second",
+        "template",
+        "transform",
+        "transform_options",
+        "notify_after",
     ];
 
     pub fn secret_fields(&mut self) -> SecretFields<'_> {
@@ -125,21 +152,68 @@ impl DestinationSettings {
             ("client_key", self.client_key.as_mut()),
             ("proxy", self.proxy.as_mut()),
         ];
-        let single = single
-            .into_iter()
-            .filter_map(|(field, secret)| Some((field.to_owned(), secret?)));
         let signing = self
             .secrets
             .iter_mut()
             .flatten()
             .map(|secret| ("secrets".to_owned(), secret));
-        let headers = self.secret_headers.iter_mut().flatten();
-        let headers = headers.map(|(name, secret)| (format!("secret_headers.{name}"), secret));
-        signing.chain(headers).chain(single).collect()
+        signing
+            .chain(secret_entries(
+                "secret_headers",
+                self.secret_headers.as_mut(),
+            ))
+            .chain(present_secrets(single))
+            .chain(self.template.iter_mut().flat_map(TemplateSettings::secrets))
+            .chain(self.refetch.iter_mut().flat_map(RefetchSettings::secrets))
+            .chain(self.kafka.iter_mut().flat_map(KafkaSettings::secrets))
+            .collect()
+    }
+
+    /// Returns whether `transform` names anything but a built-in transform.
+    pub fn has_transform_file(&self) -> bool {
+        !matches!(self.transform.as_deref(), None | Some("redact" | "split"))
+    }
+
+    /// Returns the values that decide where the secrets are sent.
+    pub fn addresses(&self) -> Vec<Option<&str>> {
+        let path = self
+            .template
+            .as_ref()
+            .and_then(|template| template.path.as_deref());
+        let brokers = self
+            .kafka
+            .iter()
+            .flat_map(|kafka| kafka.brokers.iter().flatten());
+        let urls = self.urls().into_iter().map(|(_, url)| url);
+        urls.chain([path])
+            .chain(brokers.map(|broker| Some(broker.as_str())))
+            .collect()
+    }
+
+    /// Removes the parts of URLs, and the values of headers, in which a file may have credentials.
+    pub fn hide_credentials(&mut self) {
+        hide_urls(self.url.as_mut(), self.oauth2.as_mut());
+        let mut values: Vec<_> = self
+            .headers
+            .iter_mut()
+            .flat_map(BTreeMap::values_mut)
+            .collect();
+        if let Some(refetch) = &mut self.refetch {
+            hide_urls(refetch.url.as_mut(), refetch.oauth2.as_mut());
+            values.extend(refetch.headers.iter_mut().flat_map(BTreeMap::values_mut));
+        }
+        if let Some(template) = &mut self.template {
+            values.extend(template.path.as_mut());
+            values.extend(template.headers.iter_mut().flat_map(BTreeMap::values_mut));
+        }
+        for value in values {
+            *value = HIDDEN.into();
+        }
     }
 
     /// Returns the URLs that the worker calls, each with the path of its field.
-    pub fn urls(&self) -> [(&'static str, Option<&str>); 2] {
+    pub fn urls(&self) -> [(&'static str, Option<&str>); 5] {
+        let refetch = self.refetch.as_ref();
         let token_url = self
             .oauth2
             .as_ref()
@@ -147,6 +221,50 @@ impl DestinationSettings {
         [
             ("url", self.url.as_deref()),
             ("oauth2.token_url", token_url),
+            ("queue", self.queue.as_deref()),
+            (
+                "refetch.url",
+                refetch.and_then(|refetch| refetch.url.as_deref()),
+            ),
+            (
+                "refetch.oauth2.token_url",
+                refetch.and_then(|refetch| refetch.oauth2.as_ref()?.token_url.as_deref()),
+            ),
         ]
     }
+}
+
+fn present_secrets<'a, const N: usize>(
+    fields: [(&str, Option<&'a mut Secret>); N],
+) -> SecretFields<'a> {
+    fields
+        .into_iter()
+        .filter_map(|(field, secret)| Some((field.to_owned(), secret?)))
+        .collect()
+}
+
+fn secret_entries<'a>(
+    field: &str,
+    entries: Option<&'a mut BTreeMap<String, Secret>>,
+) -> SecretFields<'a> {
+    let entries = entries.into_iter().flatten();
+    entries
+        .map(|(name, secret)| (format!("{field}.{name}"), secret))
+        .collect()
+}
+
+fn hide_urls(url: Option<&mut String>, client: Option<&mut OAuth2Client>) {
+    let token_url = client.and_then(|client| client.token_url.as_mut());
+    for url in [url, token_url].into_iter().flatten() {
+        *url = origin(url).unwrap_or_else(|| HIDDEN.into());
+    }
+}
+
+/// Returns the scheme, host and port of a URL whose path may be a template, or `None` for a secret reference.
+fn origin(url: &str) -> Option<String> {
+    let (scheme, rest) = url.trim().split_once("://")?;
+    let start = format!("{scheme}://{}/", rest.split(['/', '?', '#']).next()?);
+    let parsed = start.parse::<Uri>().ok()?;
+    let address = parsed.authority()?.as_str().rsplit('@').next()?;
+    Some(format!("{}://{address}/", parsed.scheme_str()?))
 }

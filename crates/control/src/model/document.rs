@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, HashSet};
 
-use axum::http::Uri;
 use hookgate_config::secret::SecretRef;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -33,6 +32,8 @@ pub struct TenantConfig {
     pub name: String,
     /// A TOML document that has only the section `[tenants.NAME]`. Routes are in the order of their names.
     pub text: String,
+    /// The names of the routes, in that order.
+    pub route_names: Vec<String>,
     /// The values to which [`SecretRef::Stored`] refers.
     pub secrets: Vec<Zeroizing<String>>,
 }
@@ -82,28 +83,7 @@ impl TenantDocument {
     /// Removes the parts of URLs, and the values of headers, in which a file may have credentials.
     fn hide_credentials(&mut self) {
         for destination in self.destinations.values_mut() {
-            let token_url = destination
-                .oauth2
-                .as_mut()
-                .and_then(|client| client.token_url.as_mut());
-            for url in destination.url.iter_mut().chain(token_url) {
-                let parsed = url.trim().parse::<Uri>().unwrap_or_default();
-                let address = parsed
-                    .authority()
-                    .and_then(|authority| authority.as_str().rsplit('@').next());
-                *url = format!(
-                    "{}://{}/",
-                    parsed.scheme_str().unwrap_or_default(),
-                    address.unwrap_or_default()
-                );
-            }
-            for value in destination
-                .headers
-                .iter_mut()
-                .flat_map(BTreeMap::values_mut)
-            {
-                *value = "hidden".into();
-            }
+            destination.hide_credentials();
         }
         for url in self
             .sources
@@ -187,7 +167,8 @@ impl TenantDocument {
         let section = json!({ "limits": copy.limits, "sources": copy.sources, "destinations": copy.destinations, "routes": routes });
         TenantConfig {
             name: name.to_owned(),
-            // TOML can represent all of these types.
+            route_names: self.routes.keys().cloned().collect(),
+            // TOML can represent all of these types, and `TransformOptions::check` has rejected other values.
             text: toml::to_string(&to_json(&json!({ "tenants": { name: section } })))
                 .unwrap_or_default(),
             secrets,

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use data_encoding::BASE64;
 use hookgate_history::{self as history, EventSummary, Filter, HistoryStore, Order, State};
+use hookgate_message::Message;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use uuid::Uuid;
@@ -19,6 +20,7 @@ pub(crate) enum EventState {
     Queued,
     Waiting,
     Delivered,
+    Filtered,
     Parked,
     Dropped,
     Rerouted,
@@ -32,6 +34,7 @@ macro_rules! convert_states {
                     $from::Queued => Self::Queued,
                     $from::Waiting => Self::Waiting,
                     $from::Delivered => Self::Delivered,
+                    $from::Filtered => Self::Filtered,
                     $from::Parked => Self::Parked,
                     $from::Dropped => Self::Dropped,
                     $from::Rerouted => Self::Rerouted,
@@ -262,7 +265,7 @@ impl From<history::Payload> for StoredRequest {
 pub(crate) struct TimelineEntry {
     at: Timestamp,
     /// `received`, `queued`, `duplicate`, `rejected`, `delivered`, `failed`, `waiting`, `parked`, `dropped`, `rerouted`,
-    /// `replayed`, `replay-skipped` or `replay-failed`.
+    /// `filtered`, `replayed`, `replay-skipped` or `replay-failed`.
     kind: String,
     /// The id of the provider's delivery.
     delivery: Option<String>,
@@ -369,6 +372,20 @@ pub(crate) fn timeline(
             .collect(),
         gaps: gaps(&timeline.gaps),
     })
+}
+
+/// Returns the message of the event to which a delivery belongs, unless its payload is not stored.
+pub(crate) fn message(
+    store: &mut HistoryStore,
+    scope: &TenantScope,
+    delivery: &str,
+) -> ApiResult<Option<Message>> {
+    let within = EventFilter::default().within(scope)?;
+    let found = store.timelines(delivery, &within, 1)?.0.pop();
+    let Some(event) = found.ok_or_else(|| ApiError::not_found("delivery"))?.event else {
+        return Ok(None);
+    };
+    Ok(store.messages(&[event.delivery])?.into_values().next())
 }
 
 pub(crate) fn rejections(

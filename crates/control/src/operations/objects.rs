@@ -163,6 +163,8 @@ fn check_size(value: &Value, path: &KeyPath) -> ApiResult<()> {
     let (max_entries, max_text) = match path.keys().first().map(String::as_str) {
         Some("allow_from") => (512, 64),
         Some("client_certificate") => (32, 32 << 10),
+        Some("template") if path.keys().get(1).is_some_and(|key| key == "body") => (32, 16 << 10),
+        Some("transform_options") => (256, 4096),
         _ => (32, 4096),
     };
     let message = match value {
@@ -198,6 +200,7 @@ fn replace<T: TenantObject>(
     if call.actor.role == Role::Tenant {
         check_for_tenant(&object, document)?;
     }
+    object.check()?;
     object.settle_expiry(audit.at.0)?;
     secrets::store(&mut object, before.as_ref(), &mut document.secrets)?;
     check_size(&to_json(&object), &KeyPath::default())?;

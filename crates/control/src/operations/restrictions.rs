@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use axum::http::Uri;
 use hookgate_config::problem::KeyPath;
+use hookgate_config::secret::SecretRef;
 use hookgate_net::address::{ip_literal, is_local_host, is_public};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -54,6 +55,21 @@ pub(crate) trait TenantObject: Serialize + DeserializeOwned + Clone + Default {
     /// Returns the URLs to which the object's secrets are sent, each with the path of its field.
     fn urls(&self) -> Vec<(&'static str, Option<&str>)> {
         Vec::new()
+    }
+
+    /// Returns the values after whose change the secrets must be sent again.
+    fn addresses(&self) -> Vec<Option<&str>> {
+        Vec::new()
+    }
+
+    /// Fails if the object has a value that must not reach the host.
+    fn check(&self) -> ApiResult<()> {
+        Ok(())
+    }
+
+    /// Removes a value that only an admin may give to one of the `ALLOWED` fields. Returns the error for a tenant token.
+    fn remove_admin_value(&mut self) -> Option<ApiError> {
+        None
     }
 
     /// Returns the plugin that the object names.
@@ -129,6 +145,38 @@ impl TenantObject for DestinationSettings {
         self.urls().into()
     }
 
+    fn addresses(&self) -> Vec<Option<&str>> {
+        self.addresses()
+    }
+
+    fn check(&self) -> ApiResult<()> {
+        for (field, url) in self.urls() {
+            if url.is_some_and(|url| SecretRef::parse(url.trim()).is_some()) {
+                return Err(ApiError::invalid(
+                    field,
+                    "the value must be a URL, not a secret reference",
+                ));
+            }
+        }
+        match &self.transform_options {
+            Some(options) => options
+                .check()
+                .map_err(|message| ApiError::invalid("transform_options", message)),
+            None => Ok(()),
+        }
+    }
+
+    fn remove_admin_value(&mut self) -> Option<ApiError> {
+        if !self.has_transform_file() {
+            return None;
+        }
+        (self.transform, self.transform_options) = (None, None);
+        Some(ApiError::forbidden(
+            "transform",
+            "only an admin token may name a file\nhint: use `redact` or `split`",
+        ))
+    }
+
     fn dependent_route<'a>(
         document: &'a TenantDocument,
         tenant: &str,
@@ -181,15 +229,17 @@ pub(super) fn check_for_tenant<T: TenantObject>(
     object: &T,
     document: &TenantDocument,
 ) -> ApiResult<()> {
-    let allowed = with_fields(object, |field| T::ALLOWED.contains(&field));
+    let mut allowed = with_fields(object, |field| T::ALLOWED.contains(&field));
     if let Some(field) = changed_fields(object, &allowed).first() {
         return Err(ApiError::forbidden(
             field,
             "only an admin token may set this field",
         ));
     }
+    if let Some(error) = allowed.remove_admin_value() {
+        return Err(error);
+    }
     if let Some((field, _)) = allowed
-        .clone()
         .secrets()
         .into_iter()
         .find(|(_, secret)| matches!(secret, Secret::Reference(_)))
@@ -228,6 +278,7 @@ pub(super) fn check_for_tenant<T: TenantObject>(
 /// Returns an object as a tenant token sees it: without the fields and references that only an admin may set.
 pub(super) fn for_tenant<T: TenantObject>(object: &T) -> T {
     let mut visible = with_fields(object, |field| T::ALLOWED.contains(&field));
+    visible.remove_admin_value();
     for (_, secret) in visible.secrets() {
         if matches!(secret, Secret::Reference(_)) {
             *secret = Secret::stored("hidden".into());

@@ -34,7 +34,7 @@ pub(super) fn store<T: TenantObject>(
     values: &mut SecretValues,
 ) -> ApiResult<()> {
     let mut before = before.cloned().unwrap_or_default();
-    let is_moved = before.urls() != object.urls();
+    let is_moved = before.addresses() != object.addresses();
     let (known, mut fields) = (before.secrets(), object.secrets());
     if let Some(same) = fields
         .chunk_by(|a, b| a.0 == b.0)
@@ -75,7 +75,7 @@ pub(super) fn store<T: TenantObject>(
             Secret::Stored(_) if is_moved => {
                 return Err(ApiError::invalid(
                     field,
-                    "a URL has changed, so the destination's secrets must be sent again",
+                    "a URL or a broker has changed, so the destination's secrets must be sent again",
                 ));
             }
             Secret::Reference(named)

@@ -31,6 +31,10 @@ const MAX_TRIES: usize = 20;
 /// No name is reserved for longer, whatever the claim TTL is.
 const MAX_RESERVATION: Duration = Duration::from_hours(24 * 3650);
 
+/// The tenant of the notifications about global destinations. It has no settings and is not listed, but its events and parked
+/// keys are reached like those of any tenant.
+const SYSTEM_TENANT: &str = "_hookgate";
+
 /// A tenant.
 #[derive(Debug, Serialize, ToSchema)]
 pub(crate) struct Tenant {
@@ -127,7 +131,7 @@ impl Control {
     }
 
     pub fn get_tenant(&self, name: &str) -> ApiResult<Outcome<Tenant>> {
-        if self.host.settings().file_tenants.contains_key(name) {
+        if name == SYSTEM_TENANT || self.host.settings().file_tenants.contains_key(name) {
             return Ok(Tenant::of_file(name).into_outcome());
         }
         let row =
@@ -138,6 +142,7 @@ impl Control {
     pub(super) fn document(&self, name: &str) -> ApiResult<(TenantDocument, ManagedBy)> {
         match self.host.settings().file_tenants.get(name) {
             Some(document) => Ok((document.clone(), ManagedBy::File)),
+            None if name == SYSTEM_TENANT => Ok((TenantDocument::default(), ManagedBy::File)),
             None => Ok((
                 self.decrypt(&self.with_store(|store| store.tenant(name))?)?,
                 ManagedBy::Api,

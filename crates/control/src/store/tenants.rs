@@ -12,7 +12,7 @@ use super::ControlStore;
 use super::audit::AuditRecord;
 use crate::error::{ControlError, Result};
 use crate::keys::Keyring;
-use crate::model::document::TenantDocument;
+use crate::model::document::{TenantConfig, TenantDocument};
 use crate::model::state::TenantState;
 use crate::model::to_json;
 
@@ -149,6 +149,15 @@ impl ControlStore {
             .select_tenants(", t.document FROM {tenants} t WHERE name = $1", &row![name])?
             .pop();
         Ok(found.unwrap_or_else(|| TenantRow::unused(name)))
+    }
+
+    /// Returns the settings of a tenant, unless it does not exist or has been deleted.
+    pub fn tenant_config(&self, name: &str, keys: &Keyring) -> Result<Option<TenantConfig>> {
+        let row = self.tenant(name)?;
+        if row.state.is_deleted() {
+            return Ok(None);
+        }
+        Ok(Some(row.decrypt(keys)?.to_config(name)))
     }
 
     /// Lists tenants by name, without their documents and without those that have been deleted completely.

@@ -34,6 +34,7 @@ const RULES: &str = "
     post tenants/{tenant}/destinations/{name}/test o
     get tenants/{tenant}/events vo
     get tenants/{tenant}/deliveries/{delivery} vo
+    get tenants/{tenant}/deliveries/{delivery}/preview vo
     get tenants/{tenant}/rejections vo
     get tenants/{tenant}/replays vo
     post tenants/{tenant}/replays o
@@ -211,6 +212,7 @@ fn only_for_admins() -> Vec<(&'static str, &'static str, Value)> {
             json!({
                 "proxy": "environment", "allow_private": true, "timeout": "1h", "connect_timeout": "1h", "max_concurrent": 99,
                 "breaker_failures": 1, "breaker_rest": "1s", "certificate_authorities": reference, "client_certificate": reference, "client_key": reference,
+                "refetch": {}, "queue": "q", "kafka": {}, "transform": "own.wasm",
             }),
         ),
     ] {
@@ -253,7 +255,7 @@ fn a_tenant_token_sets_no_field_reference_or_address_that_is_for_admins() {
         );
         process.admin(&line, &body, 201);
     }
-    for field in ["database", "queue", "merge", "function"] {
+    for field in ["database", "merge", "function"] {
         let error = process.expect(
             &token,
             "PUT tenants/acme/destinations/x",

@@ -166,6 +166,10 @@ impl DeliveryHost for TestHost {
         Ok(TestResult::default())
     }
 
+    async fn preview(&self, _: PreviewInput) -> Result<EventPreview, String> {
+        Ok(EventPreview::default())
+    }
+
     /// The search for the source `endless` only ever passes over the keys of other tenants.
     async fn parked(&self, request: ParkedRequest) -> Result<ParkedPage, DeliveryError> {
         if request.source.as_deref() != Some("endless") {

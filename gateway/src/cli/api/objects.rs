@@ -23,6 +23,13 @@ pub(in crate::cli) struct ObjectKind {
 
 const MANAGED_BY: (&str, &str) = ("MANAGED BY", "/managed_by");
 
+/// The columns that a list has only if one of its objects has a value. At most two apply to one kind of object.
+const OPTIONAL_COLUMNS: [(&str, &str); 3] = [
+    ("WHEN", "/settings/when"),
+    ("QUEUE", "/settings/queue"),
+    ("TOPIC", "/settings/kafka/topic"),
+];
+
 const SOURCES: ObjectKind = ObjectKind {
     noun: "source",
     schema: "SourceSettings",
@@ -115,9 +122,9 @@ pub enum SourcesCommand {
     },
 }
 
-/// The subcommands of `routes`.
+/// The subcommands of `routes` that call the API.
 #[derive(Debug, Subcommand)]
-pub enum RoutesCommand {
+pub enum ApiRoutesCommand {
     /// List a tenant's routes
     List(NamedTenant),
     /// The subcommands that all objects have
@@ -169,8 +176,24 @@ impl ObjectKind {
             self.columns[1],
             self.columns[2],
         ];
-        client.print(&body, out, |out| {
-            print::list(&body, self.noun, columns, out)
+        let is_used = |pointer: &str| {
+            let mut items = body["items"].as_array().into_iter().flatten();
+            items.any(|item| item.pointer(pointer).is_some())
+        };
+        let used: Vec<_> = OPTIONAL_COLUMNS
+            .into_iter()
+            .filter(|(_, pointer)| is_used(pointer))
+            .collect();
+        let [name, first, second, third] = columns;
+        client.print(&body, out, |out| match used[..] {
+            [] => print::list(&body, self.noun, columns, out),
+            [fourth] => print::list(&body, self.noun, [name, first, second, third, fourth], out),
+            [fourth, fifth, ..] => print::list(
+                &body,
+                self.noun,
+                [name, first, second, third, fourth, fifth],
+                out,
+            ),
         })
     }
 }
@@ -247,7 +270,7 @@ impl ApiCommand for SourcesCommand {
     }
 }
 
-impl ApiCommand for RoutesCommand {
+impl ApiCommand for ApiRoutesCommand {
     fn call(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), AdminClientError> {
         match self {
             Self::List(named) => ROUTES.list(&named.api.connect()?, &named.tenant, out),

@@ -99,6 +99,9 @@ impl<'a> Schema<'a> {
 
     /// Returns the path and the schema of a key such as `oauth2.client_id`. The name of a map's entry may contain dots.
     fn find(self, key: &str) -> Result<(Vec<&str>, Self), String> {
+        if self.name == "TransformOptions" {
+            return Ok((vec![key], self));
+        }
         let Some(properties) = self.own["properties"].as_object() else {
             return match &self.own["additionalProperties"] {
                 entry @ Value::Object(_) => Ok((vec![key], self.inner(entry))),
@@ -123,6 +126,13 @@ impl<'a> Schema<'a> {
         let number = || text.trim().parse::<u64>().map(Value::from);
         match self.name {
             "Secret" => read_secret(text),
+            "TransformOptions" => match serde_json::from_str::<Value>(text) {
+                Ok(value) => Ok(value),
+                Err(_) if !text.starts_with(['[', '{']) => Ok(text.into()),
+                Err(error) => Err(format!(
+                    "the value is not JSON: {error}\nhint: put a string in double quotes"
+                )),
+            },
             "NumberOrText" => Ok(number().unwrap_or_else(|_| text.into())),
             _ if self.has_type("array") => {
                 let items = text
@@ -268,6 +278,19 @@ mod tests {
         assert_eq!(
             apply("RouteSettings", json!({}), &["to=,"]).unwrap(),
             json!({ "to": [] })
+        );
+    }
+
+    #[test]
+    fn a_transforms_option_is_json_or_else_text() {
+        let pairs = [
+            "transform_options.fields=[\"a\"]",
+            "transform_options.id=/id",
+            "template.body={}",
+        ];
+        assert_eq!(
+            apply("DestinationSettings", json!({}), &pairs).unwrap(),
+            json!({ "transform_options": { "fields": ["a"], "id": "/id" }, "template": { "body": "{}" } })
         );
     }
 

@@ -22,7 +22,7 @@ pub struct EventFilter {
     /// Only events with this ordering key, which may also be written as `parked list` prints it
     #[arg(long, value_parser = trimmed)]
     key: Option<String>,
-    /// Only events in this state at any destination: queued, waiting, delivered, parked, dropped or rerouted
+    /// Only events in this state at any destination: queued, waiting, delivered, filtered, parked, dropped or rerouted
     #[arg(long)]
     pub state: Option<State>,
     /// Only events that have reached this destination or its backlog; `--state` then applies to it alone

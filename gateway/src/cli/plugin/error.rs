@@ -56,6 +56,9 @@ pub enum PluginCommandError {
     /// Exporting the providers failed.
     #[error(transparent)]
     Export(#[from] ExportError),
+    /// An example of a transform cannot be read.
+    #[error("reading {}: {_1}\nhint: docs/guides/transforms.md describes example files", _0.display())]
+    Example(PathBuf, String),
     /// The benchmark could not run.
     #[error("{0}")]
     Bench(String),

@@ -42,7 +42,8 @@ fn test_with(vectors: &str) -> (Result<CommandOutcome, String>, String) {
         },
         file: directory.path().join("acme.wasm"),
         upon: BasePluginArgs::default(),
-        vectors: directory.path().join("vectors.json"),
+        vectors: Some(directory.path().join("vectors.json")),
+        examples: None,
         options: None,
         explain: false,
         limits: RuntimeLimits::default(),
@@ -196,7 +197,8 @@ fn a_preset_is_inspected_and_tested_like_a_plugin() {
             },
             file,
             upon: BasePluginArgs { plugins },
-            vectors: directory.path().join("vectors.json"),
+            vectors: Some(directory.path().join("vectors.json")),
+            examples: None,
             options: None,
             explain: false,
             limits,
@@ -239,6 +241,7 @@ fn no_preset_is_made_of_a_secret_that_is_none_and_none_is_repeated() {
     fs::write(at("other.key"), "another secret of the tests").unwrap();
     let made = |secret: String| {
         let (finding, out, err) = carry_out(PluginCommand::New {
+            transform: false,
             name: "acme".into(),
             like: None,
             preset: true,

@@ -6,6 +6,7 @@ mod console;
 mod fleet;
 mod operations;
 mod plugins;
+mod route_preview;
 mod schema;
 mod states;
 

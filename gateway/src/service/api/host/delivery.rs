@@ -7,16 +7,22 @@ use std::sync::OnceLock;
 use async_trait::async_trait;
 use data_encoding::BASE64;
 use hookgate_consumer::event::Event;
+use hookgate_consumer::hosted::preview::Audience;
 use hookgate_consumer::hosted::{ParkingHandle, SampleResult, StoredDestination};
 use hookgate_consumer::parking::command::{Command, CommandKind, KeyFilter, Row};
 use hookgate_consumer::parking::{self, KeyState, ParkingError};
 use hookgate_control::{
-    DeliveryError, DeliveryHost, DestinationStatus, ParkedAction, ParkedEvent, ParkedKey,
-    ParkedPage, ParkedRequest, QueueStatus, TenantConfig, TestResult, Timestamp,
+    DeliveryError, DeliveryHost, DestinationStatus, EventPreview, ParkedAction, ParkedEvent,
+    ParkedKey, ParkedPage, ParkedRequest, PreviewInput, QueueStatus, TenantConfig, TestResult,
+    Timestamp,
 };
 use hookgate_process::clock::millis;
 
 use super::TenantHost;
+use crate::service::preview::describe;
+
+/// The number of bytes of each body in a preview.
+const MAX_PREVIEW_BODY: usize = 64 << 10;
 
 const NO_PARKING: &str = "this gateway cannot reach the workers' parking store\n\
     hint: set `parking.table` or `parking.database` and restart it, or use the `hookgate` commands on a worker's machine";
@@ -173,6 +179,26 @@ impl DeliveryHost for TenantHost {
         result
             .map(test_result)
             .ok_or(DeliveryError::Unsupported(UNTESTABLE))
+    }
+
+    async fn preview(&self, input: PreviewInput) -> Result<EventPreview, String> {
+        let context = self.context.load_full();
+        let audience = match input.is_restricted {
+            true => Audience::Tenant,
+            false => Audience::Api,
+        };
+        let built = tokio::task::spawn_blocking(move || {
+            let loaded = &context.active.loaded;
+            (
+                loaded.previewer(&input.tenant, input.config.as_ref(), audience),
+                input,
+            )
+        });
+        let (previewer, input) = built
+            .await
+            .map_err(|_| "the preview was interrupted".to_owned())?;
+        let preview = previewer.run(&input.message, None).await?;
+        Ok(describe(preview, input.config.as_ref(), MAX_PREVIEW_BODY))
     }
 
     async fn parked(&self, request: ParkedRequest) -> Result<ParkedPage, DeliveryError> {

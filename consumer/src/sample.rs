@@ -5,12 +5,14 @@ use std::time::{Duration, Instant, UNIX_EPOCH};
 use hookgate_message::Received;
 use http::StatusCode;
 
-use super::ConfiguredDestination;
-use super::http::Http;
-use super::unavailable::UNUSABLE;
 use crate::clock::wall_ms;
+use crate::destination::ConfiguredDestination;
+use crate::destination::http::Http;
+use crate::destination::unavailable::UNUSABLE;
 use crate::event::synthetic_context;
 use crate::outcome::{FailedAttempt, Failure, FailureCause, ResponseCapture};
+use crate::reshape::{Reshaper, input::InputCache};
+use crate::routing::ActiveDestination;
 
 const BODY: &[u8] = br#"{"type":"hookgate.test","data":{"message":"A test event from Hookgate"}}"#;
 
@@ -38,12 +40,14 @@ pub(crate) fn new_id() -> String {
     format!("test-{:016x}", fastrand::u64(..))
 }
 
-impl ConfiguredDestination {
+impl ActiveDestination<ConfiguredDestination> {
     /// Sends a sample event. Returns `None` if this is not an HTTP destination.
     pub(crate) async fn send_sample(&self) -> Option<SampleResult> {
-        match self {
-            Self::Http(http) => Some(send(http, &new_id()).await),
-            Self::Unavailable(_) => Some(SampleResult {
+        match &self.destination.call {
+            ConfiguredDestination::Http(http) => {
+                Some(send(http, self.declaration.reshaper.as_deref(), &new_id()).await)
+            }
+            ConfiguredDestination::Unavailable(_) => Some(SampleResult {
                 status: None,
                 elapsed: Duration::ZERO,
                 failure: Some(SampleFailure {
@@ -57,7 +61,7 @@ impl ConfiguredDestination {
     }
 }
 
-pub(crate) async fn send(http: &Http, id: &str) -> SampleResult {
+pub(crate) async fn send(http: &Http, reshaper: Option<&Reshaper>, id: &str) -> SampleResult {
     let now = wall_ms();
     let time =
         humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(now)).to_string();
@@ -75,7 +79,16 @@ pub(crate) async fn send(http: &Http, id: &str) -> SampleResult {
         body: BODY.into(),
     };
     let (mut response, started) = (ResponseCapture::default(), Instant::now());
-    let sent = Box::pin(http.send(&event, &mut response)).await;
+    let sent = Box::pin(async {
+        let rendered = reshaper
+            .unwrap_or(&Reshaper::default())
+            .template
+            .render(&event, &InputCache::default())
+            .await?;
+        http.send(&rendered.event(&event), &rendered.head, &mut response)
+            .await
+    })
+    .await;
     SampleResult {
         status: sent.as_ref().ok().copied().or(response.status),
         elapsed: started.elapsed(),
@@ -90,7 +103,11 @@ fn explain(attempt: &FailedAttempt, http: &Http) -> SampleFailure {
     );
     SampleFailure {
         message: format!("{step}: {}", attempt.failure),
-        hint,
+        hint: if attempt.step.is_some() {
+            "the template may need fields that the sample lacks; `hookgate routes test` uses a real event"
+        } else {
+            hint
+        },
         consequence: match attempt.failure {
             Failure::Permanent(_) => "park the event's key",
             Failure::Gone(_) => "pause the destination",

@@ -18,7 +18,7 @@ const RATIO_FROM: usize = 64 << 10;
 
 /// The reason why a body cannot be decompressed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum DecodeError {
+pub enum DecodeError {
     /// The decompressed body exceeds the size or ratio limit.
     #[error(
         "decoding the Content-Encoding produces more than {limit} bytes; the limits are `server.max_body` \
@@ -40,7 +40,7 @@ pub(crate) enum DecodeError {
 }
 
 /// Decompresses the body to at most `most` bytes. Returns `None` if the body is not compressed.
-pub(crate) fn decoded(
+pub fn decoded(
     headers: &HeaderMap,
     body: &Bytes,
     most: usize,
@@ -70,7 +70,7 @@ pub(crate) fn decoded(
 }
 
 /// Decompresses gzip data. Returns `None` if the data is invalid or expands to more than `limit` bytes.
-pub(crate) fn gunzipped(coded: &[u8], limit: usize) -> Option<Bytes> {
+pub fn gunzipped(coded: &[u8], limit: usize) -> Option<Bytes> {
     read_within("gzip", &mut MultiGzDecoder::new(coded), limit).ok()
 }
 

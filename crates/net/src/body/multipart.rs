@@ -10,7 +10,7 @@ use multer::{Constraints, Multipart, SizeLimit};
 const MAX_PARTS: usize = 1000;
 
 /// Returns whether the content type is `multipart/form-data` with a boundary.
-pub(super) fn is_multipart(headers: &HeaderMap) -> bool {
+pub fn is_multipart(headers: &HeaderMap) -> bool {
     boundary(headers).is_some()
 }
 
@@ -21,7 +21,7 @@ fn boundary(headers: &HeaderMap) -> Option<String> {
 
 /// Returns the names and values of all fields except files, in order. Returns `None` if the body is not a multipart
 /// form, is malformed anywhere, or has too many parts. Nested parts are not parsed.
-pub(super) fn fields(headers: &HeaderMap, body: &Bytes) -> Option<Vec<(Vec<u8>, Vec<u8>)>> {
+pub fn fields(headers: &HeaderMap, body: &Bytes) -> Option<Vec<(Vec<u8>, Vec<u8>)>> {
     let whole = SizeLimit::new().whole_stream(body.len() as u64);
     let pieces = futures_util::stream::iter([Ok::<_, std::convert::Infallible>(body.clone())]);
     let constraints = Constraints::new().size_limit(whole);

@@ -1,0 +1,107 @@
+//! Builds the routes and destinations of one tenant for a preview, without reading a secret.
+
+use super::file::{DeclaredDestination, File, Tenant};
+use super::loader::SecretSource;
+use super::sections::WorkerSections;
+use super::{destinations, reshape, routes};
+use crate::destination::ConfiguredDestination;
+use crate::preview::{Audience, PreviewedDestination, PreviewedRoute, Previewer};
+
+impl WorkerSections {
+    /// Prepares previews of a tenant's events. `api_tenant` is set if the management API defines it. This method blocks.
+    pub fn previewer(
+        &self,
+        tenant: &str,
+        api_tenant: Option<Tenant>,
+        audience: Audience,
+    ) -> Previewer {
+        let of_api = api_tenant.map(|settings| self.tenant_file(tenant, settings));
+        let (own, loader) = (
+            of_api.as_ref().unwrap_or(&self.file),
+            &mut self.loader(SecretSource::Preview),
+        );
+        let mut lists = vec![];
+        if audience != Audience::Tenant {
+            lists.push((false, routes::global(&self.file, loader), &self.file.routes));
+        }
+        if let Some(of) = own.tenants.get(tenant) {
+            lists.push((
+                true,
+                routes::of_tenant(own, Some(&self.file), tenant, loader),
+                &of.routes,
+            ));
+        }
+        let mut previewer = Previewer::default();
+        for (is_owned, routes, written) in lists {
+            for (index, ((_, (route, filter)), written)) in
+                routes.into_iter().zip(written).enumerate()
+            {
+                previewer.routes.push(PreviewedRoute {
+                    is_owned,
+                    index,
+                    route,
+                    filter: filter.zip(written.when.clone()),
+                });
+            }
+        }
+        for file in of_api.iter().chain([&self.file]) {
+            for declared in file.all_destinations() {
+                if declared
+                    .tenant
+                    .map_or(audience != Audience::Tenant, |owner| owner == tenant)
+                {
+                    let previewed = self.previewed(file, &declared, audience);
+                    previewer.destinations.insert(declared.name, previewed);
+                }
+            }
+        }
+        previewer
+    }
+
+    fn previewed(
+        &self,
+        file: &File,
+        declared: &DeclaredDestination<'_>,
+        audience: Audience,
+    ) -> PreviewedDestination {
+        let (written, loader) = (declared.written, &mut self.loader(SecretSource::Preview));
+        let hides_settings = audience != Audience::Operator && !file.is_api_tenant;
+        let fixed = written
+            .template
+            .iter()
+            .flat_map(|template| template.headers.keys())
+            .chain(written.headers.keys())
+            .filter(|_| hides_settings);
+        let mut hidden_headers: Vec<_> = fixed
+            .chain(written.secret_headers.keys())
+            .map(|name| name.to_ascii_lowercase())
+            .collect();
+        if written.basic_auth.is_some() || written.oauth2.is_some() {
+            hidden_headers.push("authorization".into());
+        }
+        if !written.secrets.is_empty() {
+            hidden_headers
+                .extend(["webhook-id", "webhook-timestamp", "webhook-signature"].map(Into::into));
+        }
+        let mut previewed = PreviewedDestination {
+            http: match destinations::build(file, declared, loader).map(|built| built.call) {
+                Some(ConfiguredDestination::Http(http)) => Some(http),
+                _ => None,
+            },
+            reshaper: reshape::read(file, written, &declared.at, loader).unwrap_or_default(),
+            hidden_headers,
+            hides_path: hides_settings,
+            hides_refetch: hides_settings || audience == Audience::Tenant,
+            error: loader.first_error.take(),
+        };
+        // The error may name the operator's files.
+        if let Some(error) = previewed
+            .error
+            .as_mut()
+            .filter(|_| audience == Audience::Tenant)
+        {
+            crate::destination::unavailable::UNUSABLE.clone_into(error);
+        }
+        previewed
+    }
+}

@@ -1,0 +1,288 @@
+//! Turns incidents into events, and adds them to the backlogs of the destinations that subscribe to them.
+//!
+//! Notifications bypass the queue, whose other consumers do not expect them. A backlog gives them the retries and the order
+//! of any other event.
+
+pub(crate) mod notification;
+pub(crate) mod store;
+
+use std::collections::{HashMap, VecDeque};
+use std::time::Duration;
+
+use hookgate_message::Received;
+use tokio::time::sleep;
+
+use crate::clock::{milliseconds, wall_ms};
+use crate::destination::Deliver;
+use crate::parking::backlog::key::AddReason;
+use crate::parking::backlog::record::BacklogId;
+use crate::parking::{Parking, ParkingError};
+use crate::reshape::input::InputCache;
+use crate::route::SYSTEM;
+use crate::routing::Routing;
+use crate::routing::health::MAX_GAP;
+use crate::work::backlog::BacklogWorker;
+use notification::{Notification, NotificationKind};
+use store::{INCIDENTS, Incident, IncidentStage, OF_DESTINATION};
+
+/// The default of `notify_after`.
+const NOTIFY_AFTER: Duration = Duration::from_mins(1);
+
+/// How long other workers leave a pending notification to the one that has taken it, in milliseconds.
+const LEASE: u64 = 30_000;
+
+/// A recovery is not reported sooner than this after the failure, so that every worker has learned of a pause.
+const SETTLING: u64 = 2000;
+
+/// How long an incident is kept whose end may never be seen: that of a source, or of a destination that was removed.
+const DAY: u64 = 86_400_000;
+
+/// The maximum numbers of incidents and of parked keys in one poll.
+const MAX_INCIDENTS: usize = 20_000;
+const MAX_PARKED: usize = 500;
+
+pub(crate) struct Notifier<'a, D, P> {
+    worker: &'a BacklogWorker<D, P>,
+    /// The keys and due times of the open incidents. Their records are read again only after a change.
+    open: HashMap<String, u64>,
+}
+
+/// Returns the tenant that owns a destination.
+fn owner<'a>(routing: &Routing<impl Deliver>, destination: &'a str) -> Option<&'a str> {
+    let is_owned = routing
+        .get(destination)
+        .is_some_and(|to| to.declaration.is_owned);
+    destination.split('/').next().filter(|_| is_owned)
+}
+
+impl<'a, D: Deliver, P: Parking> Notifier<'a, D, P> {
+    pub fn new(worker: &'a BacklogWorker<D, P>) -> Self {
+        worker.work.telemetry.notifications.with_parked(|_| ());
+        Self {
+            worker,
+            open: HashMap::new(),
+        }
+    }
+
+    /// Polls until the worker stops. A poll is not interrupted, because another worker would repeat its notification.
+    pub async fn run(&mut self) {
+        let BacklogWorker { work, runtime } = self.worker;
+        while work
+            .stop
+            .run_until_cancelled(sleep(2 * runtime.backlog.store.poll_interval()))
+            .await
+            .is_some()
+        {
+            self.poll().await;
+        }
+    }
+
+    pub async fn poll(&mut self) {
+        let BacklogWorker { work, runtime } = self.worker;
+        let routing = work.routing.load_full();
+        if !(work.is_backlog_enabled() && routing.has_subscribers()) {
+            return work.telemetry.notifications.with_parked(VecDeque::clear);
+        }
+        let polled = Box::pin(async {
+            self.open_incidents(&routing).await?;
+            self.advance_incidents(&routing).await?;
+            self.report_parked_keys(&routing).await
+        });
+        if let Some(Err(error)) = runtime.cut.run_until_cancelled(polled).await
+            && let Some(line) = work.telemetry.parking_line("notifications")
+        {
+            tracing::warn!(target: "hookgate_consumer::work", %error, left_out = line.left_out, "notifications wait until the parking store recovers");
+        }
+    }
+
+    async fn open_incidents(&self, routing: &Routing<D>) -> Result<(), ParkingError> {
+        let now = wall_ms();
+        for (name, active) in routing.iter().collect::<Vec<_>>() {
+            let failures = || {
+                active.health.failing_for(
+                    milliseconds(active.declaration.notify_after.unwrap_or(NOTIFY_AFTER)),
+                    now,
+                )
+            };
+            let Some(key) = failures().map(|_| format!("{OF_DESTINATION}{name}")) else {
+                continue;
+            };
+            let tenant = owner(routing, name);
+            let is_wanted = |kind: NotificationKind| {
+                routing
+                    .route_of(tenant.unwrap_or(SYSTEM), SYSTEM, kind.name())
+                    .is_some()
+            };
+            if self.open.contains_key(&key)
+                || !(is_wanted(NotificationKind::Failing) || is_wanted(NotificationKind::Recovered))
+            {
+                continue;
+            }
+            let mut incident = Incident::read(&*self.worker.runtime.backlog.store, &key).await?;
+            match &incident.state {
+                Some((IncidentStage::Reported, recovery)) => {
+                    active.health.recovered_elsewhere(recovery.at);
+                }
+                Some(_) => continue,
+                None => {}
+            }
+            if let Some(streak) = failures() {
+                let notification = Notification {
+                    kind: NotificationKind::Failing,
+                    owner: tenant.unwrap_or(SYSTEM).to_owned(),
+                    since: streak.first_at,
+                    at: streak.last_at,
+                    tenant: tenant.unwrap_or_default().to_owned(),
+                    destination: name.to_owned(),
+                    error: streak.error.unwrap_or_default(),
+                    ..Notification::default()
+                };
+                incident
+                    .write(IncidentStage::Pending, &notification, 0)
+                    .await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn advance_incidents(&mut self, routing: &Routing<D>) -> Result<(), ParkingError> {
+        let (store, now, mut open) = (
+            &*self.worker.runtime.backlog.store,
+            wall_ms(),
+            HashMap::new(),
+        );
+        for (due, key) in store.due(INCIDENTS, MAX_INCIDENTS).await? {
+            if due > now {
+                break;
+            }
+            let active = key
+                .strip_prefix(OF_DESTINATION)
+                .and_then(|name| routing.get(name));
+            let may_recover = active
+                .filter(|active| due + SETTLING < now && !active.destination.breaker.is_paused());
+            let delivered_at = may_recover.map_or(0, |active| active.health.delivered_at());
+            let is_abandoned = active.is_none() && due + DAY < now;
+            if self.open.get(&key) == Some(&due) && delivered_at <= due && !is_abandoned {
+                open.insert(key, due);
+                continue;
+            }
+            let mut incident = Incident::read(store, &key).await?;
+            match incident.state.take().filter(|_| incident.due() == due) {
+                // A gateway reports a source even if nobody subscribes yet.
+                Some((IncidentStage::Pending, notification))
+                    if notification.at + DAY > now || active.is_some() =>
+                {
+                    self.publish(routing, incident, &notification).await?;
+                }
+                Some((IncidentStage::Open, failure)) if delivered_at > due => {
+                    let recovery = Notification {
+                        kind: NotificationKind::Recovered,
+                        at: delivered_at,
+                        error: String::new(),
+                        ..failure
+                    };
+                    self.publish(routing, incident, &recovery).await?;
+                }
+                Some((IncidentStage::Open, _)) if !is_abandoned => _ = open.insert(key, due),
+                Some(_) => _ = incident.replace(None).await?,
+                None => {}
+            }
+        }
+        self.open = open;
+        Ok(())
+    }
+
+    /// Emits an incident's notification, unless another worker is first.
+    async fn publish(
+        &self,
+        routing: &Routing<D>,
+        mut incident: Incident<'_>,
+        notification: &Notification,
+    ) -> Result<(), ParkingError> {
+        if incident
+            .write(IncidentStage::Pending, notification, wall_ms() + LEASE)
+            .await?
+        {
+            self.emit(routing, notification).await?;
+            let (stage, due) = match notification.kind {
+                NotificationKind::Failing => (IncidentStage::Open, notification.at),
+                NotificationKind::Recovered => (IncidentStage::Reported, wall_ms() + MAX_GAP),
+                NotificationKind::Rejecting | NotificationKind::Parked => {
+                    (IncidentStage::Reported, wall_ms() + DAY)
+                }
+            };
+            incident.write(stage, notification, due).await?;
+        }
+        Ok(())
+    }
+
+    /// Only one worker parks a key, so these notifications need no incident in the store.
+    async fn report_parked_keys(&self, routing: &Routing<D>) -> Result<(), ParkingError> {
+        let feed = &self.worker.work.telemetry.notifications;
+        for _ in 0..MAX_PARKED {
+            let Some(parked) = feed.with_parked(|waiting| waiting.front().cloned()) else {
+                break;
+            };
+            let notification = Notification {
+                kind: NotificationKind::Parked,
+                owner: owner(routing, &parked.destination)
+                    .unwrap_or(SYSTEM)
+                    .to_owned(),
+                since: parked.at,
+                at: parked.at,
+                tenant: parked.tenant,
+                destination: parked.destination,
+                source: parked.source,
+                key: parked.key,
+                event_id: parked.event_id,
+                error: parked.error.unwrap_or_default(),
+            };
+            self.emit(routing, &notification).await?;
+            feed.with_parked(VecDeque::pop_front);
+        }
+        Ok(())
+    }
+
+    async fn emit(
+        &self,
+        routing: &Routing<D>,
+        notification: &Notification,
+    ) -> Result<(), ParkingError> {
+        let BacklogWorker { work, runtime } = self.worker;
+        let event = notification.event(
+            routing
+                .tenant(&notification.owner)
+                .map(|tenant| tenant.version),
+        );
+        let message = event.whole();
+        let received =
+            Received::read(&message).map_err(|error| ParkingError::damaged(error.to_string()))?;
+        let Some(routed) = routing.filter(&received, Some(&InputCache::default())) else {
+            return Ok(());
+        };
+        work.telemetry.history.event(&event);
+        work.telemetry.filtered(&received, &routed.excluded);
+        for name in &routed.selected {
+            let others = routed
+                .selected
+                .iter()
+                .filter(|other| *other != name)
+                .map(|other| (*other).to_owned())
+                .collect();
+            let mut entry = self.worker.new_entry(
+                (&event, &received),
+                name,
+                others,
+                AddReason::Waiting(Duration::ZERO, None),
+            );
+            let mut key = runtime
+                .backlog
+                .key(BacklogId::new(event.group(), name), None);
+            routing.note_undecided(&mut entry.entry.route, &received, name, &routed.undecided);
+            key.add(&mut entry, None).await?;
+            self.worker.notify_of(&key);
+        }
+        work.telemetry.notifications.count(notification.kind.name());
+        Ok(())
+    }
+}

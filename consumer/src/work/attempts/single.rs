@@ -1,0 +1,218 @@
+//! Waits for the destination, makes one attempt, and records its result.
+
+use std::pin::pin;
+use std::time::Duration;
+
+use hookgate_message::Received;
+use hookgate_payloads::PayloadError;
+use tokio::time::{Instant, sleep};
+
+use super::{AttemptSeries, CANCELLED, SeriesEnd, Undelivered};
+use crate::broker::REST;
+use crate::clock::wall_ms;
+use crate::destination::{Deliver, TemplatedHead, Turn, report};
+use crate::failpoint;
+use crate::outcome::{FailedAttempt, Failure, ResponseCapture};
+use crate::parking::Parking;
+use crate::reshape::Items;
+use crate::reshape::input::InputCache;
+use crate::reshape::script::any_passes;
+use crate::route::SYSTEM;
+use crate::telemetry::notifications::quotable;
+use crate::telemetry::trace::AttemptSpan;
+use crate::work::items::ItemBatch;
+use crate::work::large::FetchedMessage;
+use crate::work::{Waiting, WorkLease};
+
+pub(super) enum TurnResult {
+    Done,
+    /// The destination was paused before all items had been sent.
+    Paused,
+    /// The failure, and the value of the `result` label.
+    Failed(FailedAttempt, &'static str),
+}
+
+impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
+    /// Waits for `delay`, for the destination's limits, and for the body of a large event. An unavailable payload store uses
+    /// up no attempts.
+    async fn next_turn(
+        &self,
+        mut delay: Duration,
+        has_failed: bool,
+        error: &str,
+        hold: &impl WorkLease,
+    ) -> Result<(Turn<'a>, Option<FetchedMessage<'a>>), SeriesEnd> {
+        let (destination, mut is_store_down) = (self.destination, false);
+        loop {
+            let waiting = Waiting {
+                delay,
+                has_failed: has_failed || is_store_down,
+                breaker: &destination.breaker,
+            };
+            let turn = pin!(async move {
+                if !delay.is_zero() {
+                    sleep(delay).await;
+                }
+                let share = self.work.memory_share(self.active, self.message).await;
+                let turn = destination.turn(self.retries.probe_order()).await;
+                Ok((turn, self.work.fetch(self.message, share).await?))
+            });
+            match self
+                .wait_for(turn, waiting, has_failed, error, hold)
+                .await?
+            {
+                Err(PayloadError::Unavailable { .. }) => (delay, is_store_down) = (REST, true),
+                turn => return turn.map_err(|lost| self.failure(lost.to_string())),
+            }
+        }
+    }
+
+    /// Runs the steps before the template. Returns `None` if the filters exclude the event.
+    async fn items(
+        &self,
+        event: &Received<'_>,
+        cache: &InputCache,
+    ) -> Result<Option<Items>, FailedAttempt> {
+        if !any_passes(&self.filters, event, cache).await? {
+            return Ok(None);
+        }
+        match &self.active.declaration.reshaper {
+            Some(reshaper) => reshaper
+                .items(event, cache, self.retries.probe_order())
+                .await
+                .map(Some),
+            None => Ok(Some(Items::Original)),
+        }
+    }
+
+    pub(super) async fn attempt(
+        &self,
+        delay: Duration,
+        has_failed: bool,
+        error: &str,
+        hold: &impl WorkLease,
+    ) -> Result<TurnResult, SeriesEnd> {
+        let (name, active, breaker) = (self.name, self.active, &self.destination.breaker);
+        let ((permit, _place), fetched) = self.next_turn(delay, has_failed, error, hold).await?;
+        let resolved = fetched.as_ref().map(|fetched| {
+            Received::read(&fetched.message).map(|event| Box::new((event, InputCache::default())))
+        });
+        let resolved = resolved
+            .transpose()
+            .map_err(|error| self.failure(error.to_string()))?;
+        let (event, cache) = resolved
+            .as_deref()
+            .map_or((self.event, self.cache), |(event, cache)| (event, cache));
+        let (is_reshaped, mut items) = (active.declaration.reshaper.is_some(), Ok(Items::Original));
+        if is_reshaped || !self.filters.is_empty() {
+            let waiting = Waiting {
+                delay: Duration::ZERO,
+                has_failed,
+                breaker,
+            };
+            let made = self
+                .wait_for(
+                    Box::pin(self.items(event, cache)),
+                    waiting,
+                    false,
+                    error,
+                    hold,
+                )
+                .await?;
+            items = made
+                .transpose()
+                .ok_or(SeriesEnd::Undelivered(Undelivered::Filtered))?;
+        }
+        // After the process was suspended, the permit can arrive before the expired lease's token is cancelled.
+        if !hold.lasts().await {
+            return Err(CANCELLED);
+        }
+        if let Some(end) = self.effect_of_reloads(error) {
+            return Err(end);
+        }
+        let telemetry = &self.work.telemetry;
+        if items.as_ref().is_ok_and(|items| items.len() == 0) {
+            telemetry.dropped_by_transform(self.event, name);
+            return Ok(TurnResult::Done);
+        }
+        failpoint::here(failpoint::BEFORE_EFFECT);
+        let (mut response, began) = (telemetry.history.capture(self.event), Instant::now());
+        let (outage, span) = (breaker.time_open(), AttemptSpan::start(event, name));
+        let traced = span.as_ref().map(|span| span.propagate(event));
+        let event = traced.as_deref().unwrap_or(event);
+        let outcome = match items {
+            Err(failed) => Err(failed),
+            Ok(ref items) if is_reshaped => {
+                let batch = ItemBatch {
+                    name,
+                    active,
+                    items,
+                    cache,
+                    replay: None,
+                };
+                match Box::pin(self.work.send_items(batch, event, hold, &mut response)).await {
+                    Some(outcome) => outcome,
+                    None if breaker.is_paused() => return Ok(TurnResult::Paused),
+                    None => return Err(self.effect_of_reloads(error).unwrap_or(CANCELLED)),
+                }
+            }
+            Ok(_) => {
+                self.destination
+                    .send(event, &TemplatedHead::default(), &mut response)
+                    .await
+            }
+        };
+        report(permit, &outcome);
+        if let Some(span) = span {
+            span.end(&outcome);
+        }
+        if outcome.is_ok() {
+            self.log_delivery(outage);
+        }
+        Ok(self.record_attempt(outcome, response, began.elapsed()))
+    }
+
+    fn record_attempt(
+        &self,
+        outcome: Result<(), FailedAttempt>,
+        response: ResponseCapture,
+        latency: Duration,
+    ) -> TurnResult {
+        let (telemetry, active, breaker) =
+            (&self.work.telemetry, self.active, &self.destination.breaker);
+        telemetry.history.attempted(
+            (self.event, self.name),
+            &outcome,
+            response,
+            latency,
+            (breaker, active.declaration.is_owned),
+        );
+        let result = telemetry.attempted(self.name, &outcome);
+        let Err(failed) = outcome else {
+            active.attempted(None);
+            // An attempt that was in flight beside a 410 is no recovery.
+            if !(breaker.is_open() && breaker.is_paused()) {
+                active.health.delivered(wall_ms());
+            }
+            telemetry.delivered(self.event.context.received_at);
+            return TurnResult::Done;
+        };
+        let (error, is_gone) = (
+            failed.failure.to_string(),
+            matches!(failed.failure, Failure::Gone(_)),
+        );
+        let is_outage = matches!(
+            failed.failure,
+            Failure::Transient { .. } | Failure::Unavailable { .. }
+        );
+        if failed.has_advanced && !is_gone {
+            active.health.delivered(wall_ms());
+        } else if (is_outage || is_gone) && self.event.source != SYSTEM {
+            active
+                .health
+                .failed(wall_ms(), quotable(&error, self.event), is_gone);
+        }
+        active.attempted(Some(error));
+        TurnResult::Failed(failed, result)
+    }
+}

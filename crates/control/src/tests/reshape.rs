@@ -1,0 +1,136 @@
+//! Tests the settings for filters, templates, transforms, refetching and brokers.
+
+use super::*;
+use crate::model::to_json;
+
+const PUT: &str = "PUT tenants/acme/destinations/app";
+
+#[test]
+fn nested_secrets_are_write_only_and_must_be_sent_again_for_another_address() {
+    let site = Site::sqlite();
+    let process = site.start();
+    process.tenant("acme");
+    let settings = json!({
+        "template": { "path": "/a", "secret_fields": { "key": "hush" } },
+        "refetch": {
+            "url": "a", "secret_headers": { "a": "hush" }, "basic_auth": { "password": "hush" }, "proxy": "hush",
+            "oauth2": { "token_url": "a", "client_secret": "hush" }, "certificate_authorities": "hush",
+        },
+        "kafka": { "brokers": ["a"], "password": "hush", "certificate_authorities": "hush", "client_certificate": "hush", "client_key": "hush" },
+    });
+    let shown = process.admin(PUT, &settings, 201)["settings"].take();
+    assert!(!shown.to_string().contains("hush"), "{shown}");
+    assert_eq!(process.applied("acme").unwrap().secrets, ["hush"; 10]);
+    process.admin(PUT, &shown, 200);
+    for pointer in [
+        "/template/path",
+        "/refetch/url",
+        "/refetch/oauth2/token_url",
+        "/kafka/brokers/0",
+    ] {
+        let mut moved = shown.clone();
+        *moved.pointer_mut(pointer).unwrap() = "b".into();
+        let error = process.admin(PUT, &moved, 422).to_string();
+        assert!(error.contains("must be sent again"), "{error}");
+    }
+}
+
+#[test]
+fn a_tenants_values_reach_the_host_unchanged_or_are_rejected() {
+    let site = Site::sqlite();
+    let process = site.start();
+    let token = process.tenant("acme");
+    let settings = json!({
+        "template": { "body": "'\"\r\n".repeat(4096) }, "transform": "redact", "notify_after": "5m",
+        "transform_options": { "a.b": [1, "x", { "c": [0.5, i64::MAX] }], "": {} },
+    });
+    process.expect(&token, PUT, &settings, 201);
+    let applied = process.applied("acme").unwrap();
+    assert_eq!(to_json(&applied.section["destinations"]["app"]), settings);
+
+    let deep = (0..8).fold(json!(1), |inner, _| json!([inner]));
+    let reserved = json!({ "$__toml_private_datetime": "x" });
+    for value in [
+        json!(null),
+        json!([null]),
+        json!(u64::MAX),
+        json!(-1e30),
+        deep,
+        reserved,
+    ] {
+        process.expect(
+            &token,
+            PUT,
+            &json!({ "transform_options": { "a": value } }),
+            422,
+        );
+    }
+    for settings in [
+        json!({ "template": { "body": "x".repeat(16_385) } }),
+        json!({ "template": { "headers": { "body": "x".repeat(4097) } } }),
+        json!({ "url": " env:URL" }),
+    ] {
+        process.admin(PUT, &settings, 422);
+    }
+
+    process.admin(
+        PUT,
+        &json!({ "transform": "own.wasm", "transform_options": { "a": 1 } }),
+        200,
+    );
+    let seen = process.expect(&token, "GET tenants/acme/destinations/app", &json!({}), 200);
+    assert_eq!(seen["settings"], json!({}));
+    process.expect(&token, PUT, &json!({}), 403);
+}
+
+/// Earlier releases reject a document with a key that they do not know.
+#[test]
+fn keys_that_are_not_set_are_not_stored() {
+    let site = Site::sqlite();
+    let process = site.start();
+    process.tenant("acme");
+    process.admin(PUT, &json!({}), 201);
+    process.admin("PUT tenants/acme/routes/all", &json!({}), 201);
+    let row = site.store().tenant("acme").unwrap();
+    let plain = site
+        .settings(&[KEY])
+        .keys
+        .decrypt(&row.key_id, "acme", &row.document);
+    let stored: Value = serde_json::from_slice(&plain.unwrap()).unwrap();
+    assert_eq!(stored["destinations"]["app"], json!({}));
+    assert_eq!(stored["routes"]["all"], json!({}));
+}
+
+#[test]
+fn the_credentials_in_a_files_template_and_refetch_are_hidden() {
+    let file = "[destinations.app]
+        url = 'file:///hush'
+        template = { path = '/hush', headers.a = 'hush' }
+        refetch = { url = 'https://u:hush@example.com/hush/{{ body.id }}', headers.a = 'hush', proxy = 'http://u:hush@proxy' }";
+    let shown = to_json(&TenantDocument::of_file(
+        &file.parse::<toml::Table>().unwrap().into(),
+    ));
+    assert!(!shown.to_string().contains("hush"), "{shown}");
+    let app = &shown["destinations"]["app"];
+    assert_eq!(app["url"], "hidden");
+    assert_eq!(app["refetch"]["url"], "https://example.com/");
+}
+
+#[test]
+fn operators_reach_the_events_of_the_system_tenant() {
+    let site = Site::sqlite();
+    let process = site.start();
+    let token = process.tenant("acme");
+    site.create_history();
+    for rest in [
+        "",
+        "/events?source=_hookgate&state=filtered",
+        "/parked",
+        "/replays",
+        "/routes",
+    ] {
+        let line = format!("GET tenants/_hookgate{rest}");
+        process.admin(&line, &json!({}), 200);
+        process.expect(&token, &line, &json!({}), 404);
+    }
+}

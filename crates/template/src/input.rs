@@ -1,0 +1,185 @@
+//! An event, and its conversion to the variables of templates.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock};
+
+use minijinja::Value;
+use minijinja::value::{Enumerator, Object};
+
+use crate::json;
+
+/// The media type of a URL-encoded form.
+pub const FORM: &str = "application/x-www-form-urlencoded";
+
+pub(crate) const VARIABLES: [&str; 3] = ["body", "event", "headers"];
+
+/// The parts of an event that programs see.
+#[derive(Debug, Clone, Default)]
+pub struct InputEvent {
+    /// The tenant's name.
+    pub tenant: String,
+    /// The source's name.
+    pub source: String,
+    /// The event type.
+    pub kind: String,
+    /// The event's id.
+    pub id: String,
+    /// The ordering key.
+    pub key: Option<String>,
+    /// The time in the format of RFC 3339.
+    pub time: String,
+    /// The body's media type.
+    pub content_type: Option<String>,
+    /// The provider's headers, with names in lower case.
+    pub headers: Vec<(String, String)>,
+    /// The decompressed body.
+    pub body: Vec<u8>,
+}
+
+/// An event whose body is parsed when a template first reads it. Clones share the result.
+#[derive(Debug, Clone)]
+pub struct Input(Arc<Variables>);
+
+#[derive(Debug)]
+struct Variables {
+    event: InputEvent,
+    body: OnceLock<Value>,
+}
+
+impl From<InputEvent> for Input {
+    fn from(event: InputEvent) -> Self {
+        Self(Arc::new(Variables {
+            event,
+            body: OnceLock::new(),
+        }))
+    }
+}
+
+impl Input {
+    /// Returns the event.
+    pub fn event(&self) -> &InputEvent {
+        &self.0.event
+    }
+
+    /// Returns the maximum size in bytes of the bodies that a program makes from this event.
+    pub fn max_output(&self) -> usize {
+        (1 << 20) + 2 * self.event().body.len()
+    }
+
+    pub(crate) fn variables(&self) -> Value {
+        Value::from_dyn_object(Arc::clone(&self.0))
+    }
+
+    #[cfg(test)]
+    pub(crate) fn is_parsed(&self) -> bool {
+        self.0.body.get().is_some()
+    }
+}
+
+impl Object for Variables {
+    fn get_value(self: &Arc<Self>, key: &Value) -> Option<Value> {
+        let event = &self.event;
+        Some(match key.as_str()? {
+            "body" => self.body.get_or_init(|| parse_body(event)).clone(),
+            "headers" => Value::from_object(Headers(Arc::clone(self))),
+            "event" => Value::from_pairs([
+                ("tenant", Some(&event.tenant)),
+                ("source", Some(&event.source)),
+                ("type", Some(&event.kind)),
+                ("id", Some(&event.id)),
+                ("key", event.key.as_ref()),
+                ("time", Some(&event.time)),
+            ]),
+            _ => return None,
+        })
+    }
+}
+
+#[derive(Debug)]
+struct Headers(Arc<Variables>);
+
+impl Headers {
+    fn all(&self) -> impl Iterator<Item = (&str, &str)> {
+        let event = &self.0.event;
+        let content_type = event
+            .content_type
+            .iter()
+            .map(|value| ("content-type", &**value));
+        content_type.chain(
+            event
+                .headers
+                .iter()
+                .map(|(name, value)| (&**name, &**value)),
+        )
+    }
+}
+
+impl Object for Headers {
+    fn get_value(self: &Arc<Self>, key: &Value) -> Option<Value> {
+        let find = |wanted: &str| {
+            self.all()
+                .find(|(name, _)| name.eq_ignore_ascii_case(wanted))
+        };
+        let key = key.as_str()?;
+        Some(find(&key.replace('_', "-")).or_else(|| find(key))?.1.into())
+    }
+
+    fn enumerate(self: &Arc<Self>) -> Enumerator {
+        let mut names: Vec<_> = self.all().map(|(name, _)| Value::from(name)).collect();
+        names.sort();
+        names.dedup();
+        Enumerator::Values(names)
+    }
+}
+
+/// Returns the value of `body`. An error is a value too, which fails the template that reads it.
+fn parse_body(event: &InputEvent) -> Value {
+    let text = std::str::from_utf8(&event.body)
+        .map_or_else(|_| String::from_utf8_lossy(&event.body), Into::into);
+    let text = text.trim_start_matches('\u{feff}');
+    let media_type = event
+        .content_type
+        .as_deref()
+        .and_then(|all| all.split(';').next());
+    let media_type = media_type.unwrap_or_default().trim().to_ascii_lowercase();
+    let is_json =
+        (media_type.ends_with("/json") || media_type.ends_with("+json")) && !text.trim().is_empty();
+    // Some providers send JSON as text/plain, or as a form.
+    if is_json || text.trim_start().starts_with(['{', '[']) {
+        match json::parse(text) {
+            Ok(value) => return value,
+            Err(error) if is_json => return error.into(),
+            Err(_) => {}
+        }
+    }
+    if media_type == FORM {
+        parse_form(text)
+    } else {
+        text.into()
+    }
+}
+
+fn parse_form(text: &str) -> Value {
+    let mut fields = BTreeMap::<_, Vec<Value>>::new();
+    for (count, (name, value)) in
+        form_urlencoded::parse(text.trim_end_matches(['\r', '\n']).as_bytes()).enumerate()
+    {
+        if count == json::MAX_ENTRIES {
+            return json::invalid(format!("the form exceeds the limit of {count} fields")).into();
+        }
+        fields.entry(name).or_default().push(value.into());
+    }
+    // GitHub and Slack wrap their JSON in this field.
+    if let (1, Some([payload])) = (fields.len(), fields.get("payload").map(Vec::as_slice))
+        && let Some(Ok(object)) = payload
+            .as_str()
+            .filter(|text| text.starts_with('{'))
+            .map(json::parse)
+    {
+        return object;
+    }
+    Value::from_pairs(fields.into_iter().map(|(name, values)| match &values[..] {
+        [only] => (name, only.clone()),
+        _ => (name, values.into()),
+    }))
+}

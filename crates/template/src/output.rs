@@ -1,0 +1,207 @@
+//! Escapes each printed value for its place in the output.
+//!
+//! Values are escaped when they reach the final output. Text that a macro or a block captures stays plain, and is escaped as
+//! one value when it is printed. A template therefore has no way to turn escaping off.
+
+use std::cell::Cell;
+use std::io;
+
+use minijinja::{Error, Output, Value};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use serde::de::IgnoredAny;
+use serde::{Deserialize, Serialize};
+
+use crate::json;
+
+/// The maximum size of a header's value or a path.
+const MAX_LINE: usize = 8 << 10;
+
+/// All but the unreserved characters of RFC 3986.
+const RESERVED: &AsciiSet = &NON_ALPHANUMERIC
+    .remove(b'-')
+    .remove(b'_')
+    .remove(b'.')
+    .remove(b'~');
+
+/// The kind of text that a template produces.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Format {
+    /// The source is an expression. The output is empty if it is false.
+    Condition,
+    /// A JSON document.
+    Json,
+    /// A URL-encoded form.
+    Form,
+    /// An XML document.
+    Xml,
+    /// Plain text, in which nothing is escaped.
+    Text,
+    /// The value of an HTTP header.
+    Header,
+    /// The path and query of a URL.
+    Path,
+}
+
+/// The origin of a piece of output.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Piece {
+    /// The template's own text.
+    Literal,
+    Text,
+    /// An undefined value or null, whose text is empty.
+    Missing,
+    /// Any other value, as JSON.
+    Json,
+}
+
+// MiniJinja passes only text from its formatter to its writer. Both run within one call on one thread.
+thread_local! {
+    static PIECE: Cell<Piece> = const { Cell::new(Piece::Literal) };
+    static LIMIT: Cell<usize> = const { Cell::new(0) };
+}
+
+/// Converts a value to JSON, within the limit of the template that is being rendered.
+pub(crate) fn to_json(value: &Value) -> Result<String, Error> {
+    json::print(value, LIMIT.get())
+}
+
+/// Prints the value of a `{{ }}` tag.
+pub(crate) fn print(out: &mut Output<'_>, value: &Value) -> Result<(), Error> {
+    let (piece, text) = match value.as_str() {
+        Some(text) => (Piece::Text, text),
+        None if value.is_none() || value.is_undefined() => (Piece::Missing, ""),
+        None => (Piece::Json, &*to_json(value)?),
+    };
+    PIECE.set(piece);
+    let written = out.write_str(text);
+    PIECE.set(Piece::Literal);
+    Ok(written?)
+}
+
+/// Replaces the three characters that have a meaning in XML text and in Slack's messages.
+pub(crate) fn escape_markup(text: &str) -> String {
+    text.replace('&', "&amp;")
+        .replace('<', "&lt;")
+        .replace('>', "&gt;")
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Position {
+    Outside,
+    InString,
+    AfterBackslash,
+    InQuery,
+}
+
+pub(crate) struct EscapingWriter {
+    format: Format,
+    position: Position,
+    text: String,
+    limit: usize,
+}
+
+impl EscapingWriter {
+    pub fn new(format: Format, limit: usize) -> Self {
+        LIMIT.set(limit);
+        let limit = if matches!(format, Format::Header | Format::Path) {
+            MAX_LINE
+        } else {
+            limit
+        };
+        Self {
+            format,
+            position: Position::Outside,
+            text: String::new(),
+            limit,
+        }
+    }
+
+    fn json_literal(&mut self, text: &str) {
+        for character in text.chars() {
+            match (self.position, character) {
+                // A string may span lines of the template, whichever line endings it was saved with.
+                (Position::InString, '\r') => {}
+                (Position::InString, '\n') => self.text.push_str(r"\n"),
+                (Position::InString, '\t') => self.text.push_str(r"\t"),
+                _ => self.text.push(character),
+            }
+            self.position = match (self.position, character) {
+                (Position::Outside, '"') | (Position::AfterBackslash, _) => Position::InString,
+                (Position::InString, '"') => Position::Outside,
+                (Position::InString, '\\') => Position::AfterBackslash,
+                (position, _) => position,
+            };
+        }
+    }
+
+    fn append(&mut self, piece: Piece, text: &str) -> Result<(), &'static str> {
+        let out = &mut self.text;
+        match (self.format, self.position, piece) {
+            (Format::Json, _, Piece::Literal) => self.json_literal(text),
+            (Format::Json, Position::InString, _) => json::escape(text, out),
+            (Format::Json, Position::AfterBackslash, _) => {
+                return Err("a value follows a backslash");
+            }
+            (Format::Json, _, Piece::Text) => json::quote(text, out),
+            (Format::Json, _, Piece::Missing) => out.push_str("null"),
+            (Format::Path, _, Piece::Literal) if text.contains('?') => {
+                self.position = Position::InQuery;
+                out.push_str(text);
+            }
+            (Format::Header, ..) if text.contains(char::is_control) => {
+                return Err("a header cannot contain a line break or another control character");
+            }
+            (_, _, Piece::Literal)
+            | (Format::Json | Format::Text | Format::Header | Format::Condition, ..) => {
+                out.push_str(text);
+            }
+            // The URL would name another resource.
+            (Format::Path, Position::Outside, _) if matches!(text, "" | "." | "..") => {
+                return Err("a value in the path is missing, empty, `.` or `..`");
+            }
+            (Format::Path | Format::Form, ..) => out.extend(utf8_percent_encode(text, RESERVED)),
+            (Format::Xml, ..) => {
+                let is_forbidden = |c: char| c < ' ' && !matches!(c, '\t' | '\n' | '\r');
+                out.push_str(
+                    &escape_markup(text)
+                        .replace('"', "&quot;")
+                        .replace('\'', "&apos;")
+                        .replace(is_forbidden, "\u{fffd}"),
+                );
+            }
+        }
+        Ok(())
+    }
+
+    pub fn finish(self) -> Result<String, String> {
+        if self.format == Format::Json {
+            serde_json::from_str::<IgnoredAny>(&self.text)
+                .map_err(|error| format!("the output is not valid JSON: {error}"))?;
+        }
+        Ok(self.text)
+    }
+}
+
+impl io::Write for EscapingWriter {
+    /// Unlike the default implementation, this also handles an empty value.
+    fn write_all(&mut self, bytes: &[u8]) -> io::Result<()> {
+        let has_room = self.text.len() + bytes.len() <= self.limit;
+        if has_room {
+            let text = std::str::from_utf8(bytes).map_err(io::Error::other)?;
+            self.append(PIECE.get(), text).map_err(io::Error::other)?;
+        }
+        if has_room && self.text.len() <= self.limit {
+            Ok(())
+        } else {
+            Err(io::Error::other(json::too_large(self.limit)))
+        }
+    }
+
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.write_all(bytes).map(|()| bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}

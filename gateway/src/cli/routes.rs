@@ -1,0 +1,164 @@
+//! `hookgate routes`. Its subcommand `test` reads the configuration and the stores itself, and the others call the API.
+
+mod recorded;
+mod report;
+
+use std::io::Write;
+use std::path::{Path, PathBuf};
+
+use clap::{Args, Subcommand};
+use hookgate_config::problem::io_reason;
+use hookgate_consumer::hosted::preview::Audience;
+use hookgate_control::{ControlStore, EventPreview, TenantConfig};
+use hookgate_message::{Message, escape};
+
+use super::admin_client::{AdminClientError, exit_code, runtime};
+use super::api::ApiCommand as _;
+use super::api::objects::ApiRoutesCommand;
+use super::help;
+use super::history::{self, SourceFilter};
+use crate::config::aws_environment::AwsEnvironment;
+use crate::config::{self, LoadedConfig};
+use crate::service::preview::describe;
+
+/// The subcommands of `routes`.
+#[derive(Debug, Subcommand)]
+pub enum RoutesCommand {
+    /// Show which routes match a recorded or stored event, and the requests that would deliver it, without sending them
+    Test(RouteTest),
+    /// The subcommands that call the management API
+    #[command(flatten)]
+    Api(ApiRoutesCommand),
+}
+
+/// The arguments of `routes test`.
+#[derive(Debug, Args)]
+pub struct RouteTest {
+    /// A file written by `hookgate record`, or the id of an event in the history, as for `history show`
+    event: String,
+    #[command(flatten)]
+    within: SourceFilter,
+    /// A file that stands for the response to each destination's `refetch`
+    #[arg(long, value_name = "FILE")]
+    fetched: Option<PathBuf>,
+    /// Print one JSON object with `routes` and `destinations`
+    #[arg(long)]
+    json: bool,
+}
+
+/// Adds the examples and exit codes to a subcommand.
+pub(super) fn with_help(command: clap::Command) -> clap::Command {
+    let text = match command.get_name() {
+        "test" => help::ROUTES_TEST,
+        _ => help::ROUTES,
+    };
+    command.after_help(text)
+}
+
+/// Runs a `routes` subcommand and returns its exit code.
+pub(super) fn run(command: &RoutesCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
+    match command {
+        RoutesCommand::Test(test) => exit_code(test.run(out, err), err),
+        RoutesCommand::Api(command) => command.run(out, err),
+    }
+}
+
+/// Converts an error that may quote an event.
+fn failed(error: impl std::fmt::Display) -> AdminClientError {
+    AdminClientError::Absent(escape::lines(&format!("{error}")))
+}
+
+/// Reads a tenant from the control store, unless the file defines it.
+fn api_tenant(loaded: &LoadedConfig, name: &str) -> Result<Option<TenantConfig>, AdminClientError> {
+    let settings = &loaded.settings;
+    let is_in_file = settings
+        .sources
+        .iter()
+        .any(|source| source.tenant.as_str() == name);
+    let Some(api) = settings.api.as_ref().filter(|_| !is_in_file) else {
+        return Ok(None);
+    };
+    let (control, problems) = loaded.control(&AwsEnvironment::secrets_of(settings, api.secrets()));
+    let control = control.ok_or(AdminClientError::Config(problems))?;
+    Ok(match ControlStore::open_existing(&control.location)? {
+        Some(store) => store.tenant_config(name, &control.keys)?,
+        None => None,
+    })
+}
+
+/// Returns the reason why the event would be parked, if it would be.
+fn parking_reason(preview: &EventPreview, is_notification: bool) -> Option<&'static str> {
+    let (routes, destinations) = (&preview.routes, &preview.destinations);
+    if routes.iter().any(|route| route.result == "failed") {
+        Some("a filter failed")
+    } else if destinations.iter().any(|to| to.error.is_some()) {
+        Some("a request cannot be built")
+    } else if !is_notification && routes.iter().all(|route| route.result == "skipped") {
+        Some("no route matches it")
+    } else {
+        None
+    }
+}
+
+impl RouteTest {
+    /// Returns the event's source, as `TENANT/SOURCE`, and its message.
+    fn message(
+        &self,
+        loaded: &LoadedConfig,
+        err: &mut dyn Write,
+    ) -> Result<(String, Message), AdminClientError> {
+        let path = Path::new(&self.event);
+        if path.exists()
+            || path
+                .extension()
+                .is_some_and(|extension| extension == "json")
+        {
+            return recorded::message(path, loaded);
+        }
+        if !loaded.settings.worker.sections.has_history() {
+            return Err(failed(format!(
+                "there is no file `{}`, and the history is off\nhint: use a file written by `hookgate record`, or add a [history] section",
+                self.event
+            )));
+        }
+        history::stored_message(self.event.trim(), &self.within, err)
+    }
+
+    fn run(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), AdminClientError> {
+        let loaded = config::open(&self.within.file.config).map_err(AdminClientError::Config)?;
+        let fetched = self.fetched.as_ref().map(|path| {
+            std::fs::read(path).map_err(|error| {
+                failed(format!(
+                    "cannot read {}: {}",
+                    path.display(),
+                    io_reason(&error)
+                ))
+            })
+        });
+        let fetched = fetched.transpose()?;
+        let (source, message) = self.message(&loaded, err)?;
+        let (tenant, name) = source.split_once('/').unwrap_or_default();
+        let config = api_tenant(&loaded, tenant)?;
+        let previewer = loaded.previewer(tenant, config.as_ref(), Audience::Operator);
+        let preview = runtime()?.block_on(previewer.run(&message, fetched.as_deref()));
+        let preview = describe(preview.map_err(failed)?, config.as_ref(), usize::MAX);
+        if self.json {
+            history::write_json(&preview, out)?;
+        } else {
+            let kind = message.attribute("ce-type").unwrap_or_default();
+            writeln!(
+                out,
+                "{} from {}\n",
+                escape::line(kind),
+                escape::line(&source)
+            )?;
+            report::write(&preview, tenant, out)?;
+        }
+        match parking_reason(&preview, name == "_hookgate") {
+            Some(reason) => Err(failed(format!(
+                "the event would be parked, because {reason}"
+            ))),
+            None => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,85 @@
+//! Prints a preview as text. Any of it may come from an untrusted sender and must be escaped.
+
+use std::io::{self, Write};
+
+use hookgate_control::{DestinationPreview, EventPreview, RequestPreview, RoutePreview};
+use hookgate_message::escape;
+
+use crate::cli::table;
+
+fn row(route: &RoutePreview, tenant: &str) -> [String; 4] {
+    let name = match route.global {
+        true => format!("global {}", route.name),
+        false => format!("{tenant}/{}", route.name),
+    };
+    let to = match route.to.is_empty() {
+        true => "(dropped)".into(),
+        false => route.to.join(", "),
+    };
+    [name.as_str(), &route.result, &to, &route.reason].map(escape::line)
+}
+
+fn write_request(request: &RequestPreview, out: &mut dyn Write) -> io::Result<()> {
+    writeln!(out)?;
+    let start = (!request.url.is_empty()).then(|| format!("{} {}", request.method, request.url));
+    for line in start.iter().chain(&request.headers) {
+        writeln!(out, "  {}", escape::line(line))?;
+    }
+    writeln!(out)?;
+    match &request.body {
+        Some(text) => escape::lines(text)
+            .lines()
+            .try_for_each(|line| writeln!(out, "  {line}")),
+        None => writeln!(
+            out,
+            "  ({} bytes that are not UTF-8; --json prints them)",
+            request.body_bytes
+        ),
+    }
+}
+
+fn write_destination(destination: &DestinationPreview, out: &mut dyn Write) -> io::Result<()> {
+    writeln!(out, "\ndestination {}", escape::line(&destination.name))?;
+    if let Some(url) = &destination.refetch {
+        writeln!(out, "  refetch: GET {}", escape::line(url))?;
+    }
+    let shown = destination.requests.len();
+    match &destination.error {
+        Some(error) => writeln!(out, "  parked: {}", escape::line(error))?,
+        None if shown == 0 && destination.refetch.is_some() => {
+            writeln!(
+                out,
+                "  the requests depend on the response, which `--fetched FILE` supplies"
+            )?;
+        }
+        None if destination.items == 0 => writeln!(out, "  nothing would be sent")?,
+        None if destination.items > shown => {
+            writeln!(out, "  the first {shown} of {} requests", destination.items)?;
+        }
+        None => {}
+    }
+    destination
+        .requests
+        .iter()
+        .try_for_each(|request| write_request(request, out))
+}
+
+pub(super) fn write(preview: &EventPreview, tenant: &str, out: &mut dyn Write) -> io::Result<()> {
+    let rows: Vec<_> = preview
+        .routes
+        .iter()
+        .map(|route| row(route, tenant))
+        .collect();
+    table::write(
+        &["ROUTE", "RESULT", "TO", "REASON"].map(str::to_owned),
+        &rows,
+        out,
+    )?;
+    if preview.destinations.is_empty() {
+        writeln!(out, "\nno destination would get this event")?;
+    }
+    preview
+        .destinations
+        .iter()
+        .try_for_each(|destination| write_destination(destination, out))
+}

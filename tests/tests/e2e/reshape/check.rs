@@ -1,0 +1,41 @@
+//! Tests what `hookgate check` reports.
+
+use super::*;
+
+#[tokio::test]
+async fn mistakes_are_reported_before_any_event_arrives() {
+    let site = Site::new(&[]).await;
+    for (destination, route, expected) in [
+        ("", "when = 'body.ref =='", "syntax"),
+        ("", "when = 'bdy.ref'", "bdy"),
+        ("", "when = 'body.ref | lowr'", "lowr"),
+        ("template.body = '{{ env.SECRET }}'", "", "env"),
+        ("template.body = '{{ secrets.secret }}'", "", "secrets"),
+        (
+            "template.body = '{% include \"hookgate.toml\" %}'",
+            "",
+            "include",
+        ),
+        ("template = { body = '1', format = 'yaml' }", "", "xml"),
+        ("template.path = 'items'", "", "path"),
+        ("template.headers.host = '{{ body.host }}'", "", "host"),
+        ("template.preset = 'pagerduty'", "", "routing_key"),
+        ("transform = 'redcat'", "", "redact"),
+        ("transform = 'missing.wasm'", "", "missing.wasm"),
+        ("transform = 'redact'\ntransform_options = {}", "", "fields"),
+        ("refetch.url = 'https://{{ body.server }}/'", "", "host"),
+    ] {
+        site.configure(&[&routed("app", destination, route)]);
+        let (succeeded, report) = site.try_run("check --offline").await;
+        assert!(!succeeded, "{destination}{route}: {report}");
+        assert_contains(&report, expected);
+    }
+    site.configure(&[
+        &routed("app", "", ""),
+        "[[routes]]\nwhen = 'body.test'\nto = []",
+    ]);
+    assert_contains(
+        &site.run("check --offline").await,
+        "when: this filter has no effect",
+    );
+}

@@ -1,0 +1,207 @@
+//! Tests `when` on routes.
+
+use super::*;
+
+const GUIDE: &str = include_str!("../../../../docs/guides/filters.md");
+
+#[tokio::test]
+async fn the_guide_turns_a_push_to_main_into_a_slack_message() {
+    let config = blocks(GUIDE, "toml")[0];
+    assert!(config.lines().count() <= 15, "{config}");
+    let url = "url = \"env:SLACK_URL\"";
+    let config = replaced(config, url, &format!("{url}\nallow_private = true"));
+    let site = Site::new(&[]).await;
+    let config = format!("{}{config}[history]\n", world::head());
+    fs::write(site.path().join("hookgate.toml"), config).unwrap();
+    let mut command = site.command("serve");
+    command
+        .env("GITHUB_SECRET", SECRET)
+        .env("SLACK_URL", format!("{}slack/T0/B0", site.url()));
+    let gateway = Box::pin(Gateway::spawn(command, site.path()))
+        .await
+        .unwrap();
+
+    for (id, kind, branch) in [
+        ("e1", "ping", "main"),
+        ("e2", "push", "topic"),
+        ("e3", "push", "main"),
+    ] {
+        let body = json!({
+            "ref": format!("refs/heads/{branch}"),
+            "repository": { "id": 7, "full_name": "acme/shop" },
+            "after": id,
+            "pusher": { "name": "ann" },
+            "head_commit": { "message": "Fix \"total\" <!channel>" },
+        });
+        let request = sign::github("acme/github", SECRET, id, &body.to_string());
+        accept(&gateway, &with_header(request, "x-github-event", kind)).await;
+    }
+    let messages = received(&site, "slack", 1).await;
+    let expected: Value = serde_json::from_str(blocks(GUIDE, "json")[0]).unwrap();
+    assert_contains(&messages[0].header("ce-id"), "e3~");
+    assert_eq!(bodies(&messages), [expected]);
+    assert_eq!(messages[0].line(), "POST /slack/T0/B0");
+    assert_contains(&messages[0].header("content-type"), "application/json");
+    assert_eq!(messages[0].header("x-github-event"), "");
+
+    site.prints("routes test e2", "filtered").await;
+    site.prints("routes test e3", "ann pushed to acme/shop")
+        .await;
+    assert_eq!(requests(&site, "slack").len(), 1);
+}
+
+#[tokio::test]
+async fn an_excluded_event_is_recorded_and_one_without_a_route_is_parked() {
+    let some = routed("some", "", "source = 'events'\nwhen = 'body.n > 0'");
+    let few = routed("few", "", "source = 'events'\nwhen = 'body.n > 1'");
+    let site = Site::new(&[HISTORY, &some, &few]).await;
+    let gateway = site.serve().await;
+    for n in 0..3 {
+        send(&gateway, &format!("a{n}"), json!({ "n": n })).await;
+    }
+    assert_eq!(ids(&received(&site, "some", 2).await), ["a1", "a2"]);
+    assert_eq!(ids(&received(&site, "few", 1).await), ["a2"]);
+    for (metric, count) in [
+        ("events_total{outcome=\"filtered\"}", 1),
+        ("events_filtered_total{destination=\"some\"}", 1),
+        ("events_filtered_total{destination=\"few\"}", 2),
+    ] {
+        shows(&gateway, &format!("hookgate_worker_{metric}"), count).await;
+    }
+    recorded(&site, "a0", "some", "filtered").await;
+    recorded(&site, "a1", "few", "filtered").await;
+    recorded(&site, "a1", "some", "delivered").await;
+
+    accept(&gateway, &sign::github("acme/github", SECRET, "g1", "{}")).await;
+    site.prints("parked show --source acme/github", "no route")
+        .await;
+    until("the queue is empty", async || {
+        gateway.events().await.unwrap().is_empty()
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_failing_filter_parks_only_its_destination_until_it_is_fixed() {
+    let picky = routed("picky", "", "when = 'body.n - 1 > 0'");
+    let site = Site::new(&[QUICK_RETRIES, &picky, &routed("all", "", "")]).await;
+    let gateway = site.serve().await;
+    for (id, n) in [("a1", json!("5")), ("a2", json!(0)), ("a3", json!(5))] {
+        send(&gateway, id, json!({ "n": n })).await;
+    }
+    received(&site, "all", 3).await;
+    site.prints("parked show --destination picky", "the filter failed:")
+        .await;
+    assert!(requests(&site, "picky").is_empty());
+
+    edit(&site, "body.n - 1", "(body.n | int) - 1");
+    reload(&gateway).await;
+    site.run("parked retry --all").await;
+    assert_eq!(ids(&received(&site, "picky", 2).await), ["a1", "a3"]);
+    assert_eq!(ids(&requests(&site, "all")), ["a1", "a2", "a3"]);
+}
+
+#[tokio::test]
+async fn a_waiting_event_can_be_rerouted_to_a_destination_that_filtered_it() {
+    let down = MockServer::with_status(503).await.unwrap();
+    let old = served_by(&down, &routed("old", "", ""));
+    let new = routed("new", "", "when = 'body.urgent'");
+    let site = Site::new(&[QUICK_RETRIES, HISTORY, &old, &new]).await;
+    let gateway = site.serve().await;
+    send(&gateway, "a1", json!({})).await;
+    recorded(&site, "a1", "new", "filtered").await;
+    shows(
+        &gateway,
+        "hookgate_worker_backlog_events{destination=\"old\"}",
+        1,
+    )
+    .await;
+
+    // Every destination needs a route.
+    edit(
+        &site,
+        "to = ['old']",
+        "to = ['new']\n[[routes]]\nsource = 'github'\nto = ['old']",
+    );
+    reload(&gateway).await;
+    assert_eq!(ids(&received(&site, "new", 1).await), ["a1"]);
+    recorded(&site, "a1", "new", "delivered").await;
+}
+
+#[tokio::test]
+async fn a_replay_renders_the_original_and_is_filtered_unless_it_names_a_destination() {
+    let app = routed(
+        "app",
+        "template.body = '[{{ body.n }}]'",
+        "when = 'body.n > 1'",
+    );
+    let site = Site::new(&[HISTORY, &app]).await;
+    let gateway = site.serve().await;
+    send(&gateway, "a1", json!({ "n": 1 })).await;
+    send(&gateway, "a2", json!({ "n": 2 })).await;
+    recorded(&site, "a1", "app", "filtered").await;
+    recorded(&site, "a2", "app", "delivered").await;
+
+    assert_contains(&site.run("history replay --all").await, "unrouted");
+    site.run("history replay --all --to app").await;
+    assert_eq!(
+        bodies(&requests(&site, "app")),
+        [2, 2, 1, 2].map(|n| json!([n]))
+    );
+}
+
+/// The filters of a large event run late, in its attempts.
+#[tokio::test]
+async fn large_events_arrive_once_and_follow_filters_that_change_while_they_wait() {
+    let (server, status) = switchable(200).await;
+    let old = served_by(&server, &routed("old", "", "when = 'body.n == 1'"));
+    let new = routed("new", "", "when = 'body.n == 2'");
+    let site = Site::new(&[
+        "payloads = {}\nqueue.max_message = '32KiB'",
+        QUICK_RETRIES,
+        HISTORY,
+        &old,
+        &new,
+    ])
+    .await;
+    let gateway = site.serve().await;
+    let large = |n| json!({ "n": n, "padding": "x".repeat(50_000) });
+    for (id, n) in [("a1", 1), ("a2", 2), ("a3", 1), ("a4", 2)] {
+        send(&gateway, id, large(n)).await;
+    }
+    recorded(&site, "a4", "old", "filtered").await;
+    assert_eq!(ids(&server.requests()), ["a1", "a3"]);
+
+    status.store(503, Ordering::SeqCst);
+    send(&gateway, "a5", large(1)).await;
+    recorded(&site, "a5", "new", "filtered").await;
+    edit(&site, "body.n == 1", "body.n == 3");
+    edit(&site, "body.n == 2", "body.n < 3");
+    reload(&gateway).await;
+    assert_eq!(ids(&received(&site, "new", 3).await), ["a2", "a4", "a5"]);
+}
+
+#[tokio::test]
+async fn a_filter_that_is_tightened_during_a_wait_applies_to_the_waiting_event() {
+    let down = MockServer::with_status(503).await.unwrap();
+    let app = served_by(
+        &down,
+        &routed(
+            "app",
+            "breaker_failures = 1\nbreaker_rest = '1h'",
+            "when = 'body.n > 0'",
+        ),
+    );
+    let site = Site::new(&[QUICK_RETRIES, HISTORY, &app]).await;
+    let gateway = site.serve().await;
+    send(&gateway, "a1", json!({ "n": 1 })).await;
+    shows(
+        &gateway,
+        "hookgate_worker_backlog_events{destination=\"app\"}",
+        1,
+    )
+    .await;
+    edit(&site, "body.n > 0", "body.n > 1");
+    reload(&gateway).await;
+    recorded(&site, "a1", "app", "filtered").await;
+}

@@ -1,0 +1,200 @@
+//! Tests that each incident causes one notification, and who receives it.
+
+use std::time::Duration;
+
+use hookgate_backends::aws::Aws;
+use hookgate_backends::postgres::Postgres;
+use hookgate_tests::worker::Worker;
+
+use super::*;
+use crate::payloads::LISTEN;
+use crate::payloads::events::status;
+use crate::remote::site::stand_in;
+use crate::worker::create_table;
+
+const GUIDE: &str = include_str!("../../../../docs/guides/notifications.md");
+const SUBSCRIBE: &str = "type = 'hookgate.*'";
+const IMPATIENT: &str = "notify_after = '1s'\nbreaker_failures = 2\nbreaker_rest = '300ms'";
+
+/// Waits for `count` notifications, and asserts that no other follows within `notify_after` and one check for incidents.
+async fn exactly(site: &Site, name: &str, count: usize) -> Vec<Value> {
+    let expected = received(site, name, count).await;
+    let more = tokio::time::timeout(Duration::from_secs(3), received(site, name, count + 1)).await;
+    assert!(more.is_err(), "{:?}", bodies(&requests(site, name)));
+    bodies(&expected)
+}
+
+async fn next_attempt(server: &MockServer) {
+    let before = server.requests().len();
+    until_within(PATIENCE, "another attempt", async || {
+        server.requests().len() > before
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn the_guide_triggers_and_resolves_one_pagerduty_alert_across_a_restart() {
+    let (server, response) = switchable(503).await;
+    let pager = redirected(
+        blocks(GUIDE, "toml")[0],
+        "https://events.pagerduty.com/v2/enqueue",
+        "pager",
+    );
+    let pager = replaced(&pager, "env:PAGERDUTY_KEY", "env:SECRET");
+    let app = served_by(&server, &routed("app", IMPATIENT, ""));
+    let site = Site::new(&[QUICK_RETRIES, &pager, &app]).await;
+    let gateway = site.serve().await;
+    send(&gateway, "a1", json!({})).await;
+    received(&site, "pager", 1).await;
+
+    gateway.terminate().await.unwrap();
+    let _gateway = site.serve().await;
+    next_attempt(&server).await;
+    exactly(&site, "pager", 1).await;
+    response.store(200, Ordering::SeqCst);
+    let alerts = exactly(&site, "pager", 2).await;
+    for (alert, action) in alerts.iter().zip(["trigger", "resolve"]) {
+        assert_eq!(alert["event_action"], action);
+        assert_eq!(alert["routing_key"], SECRET);
+        assert_eq!(alert["dedup_key"], alerts[0]["dedup_key"].as_str().unwrap());
+    }
+    for field in ["summary", "source", "severity"] {
+        assert!(alerts[0]["payload"][field].is_string(), "{alerts:?}");
+    }
+}
+
+async fn has_failed(worker: &Worker) -> bool {
+    const FAILURES: &str =
+        "hookgate_worker_attempts_total{destination=\"app\",result=\"transient\"} ";
+    let (_, page) = hookgate::http::client::get(worker.admin, "/metrics")
+        .await
+        .unwrap();
+    let page = String::from_utf8_lossy(&page);
+    page.lines()
+        .filter_map(|line| line.strip_prefix(FAILURES))
+        .any(|count| count != "0")
+}
+
+/// Runs an outage that two workers see. `account` is their account in the AWS emulator.
+async fn two_workers_notify_once(parking: &str, account: &str) {
+    let (server, response) = switchable(503).await;
+    let app = served_by(&server, &routed("app", IMPATIENT, ""));
+    let ops = routed("ops", "", SUBSCRIBE);
+    let site = Site::new(&[
+        QUICK_RETRIES,
+        LISTEN,
+        "worker.admin_listen = '127.0.0.1:0'",
+        parking,
+        &app,
+        &ops,
+    ])
+    .await;
+    let command = |arguments: &str| {
+        let mut command = site.command(arguments);
+        command.env("AWS_ACCESS_KEY_ID", account);
+        command
+    };
+    let migrated = command("migrate").output().await.unwrap();
+    assert!(migrated.status.success(), "{migrated:?}");
+    let gateway = Box::pin(Gateway::spawn(command("serve --role gateway"), site.path()))
+        .await
+        .unwrap();
+    let start = || Box::pin(Worker::spawn(command("serve --role worker"), site.path()));
+    let workers = [start().await.unwrap(), start().await.unwrap()];
+
+    // Either worker may receive an event, so add keys until both have seen the outage.
+    let mut keys = ('a'..='z').chain('A'..='Z');
+    for worker in &workers {
+        while !has_failed(worker).await {
+            let id = keys
+                .next()
+                .expect("both workers attempt an event")
+                .to_string();
+            send(&gateway, &id, json!({ "id": id })).await;
+            next_attempt(&server).await;
+        }
+    }
+    exactly(&site, "ops", 1).await;
+    response.store(200, Ordering::SeqCst);
+    let notifications = exactly(&site, "ops", 2).await;
+    for (notification, kind) in notifications.iter().zip(["failing", "recovered"]) {
+        assert_eq!(notification["type"], format!("hookgate.destination.{kind}"));
+        assert_eq!(notification["destination"], "app");
+        assert_eq!(
+            notification["incident"],
+            notifications[0]["incident"].as_str().unwrap()
+        );
+    }
+}
+
+#[tokio::test]
+async fn two_workers_notify_once_with_postgres() {
+    let database = Postgres::shared().database().await.unwrap();
+    let parking = format!(
+        "parking.database = 'main'\ndatabases.main.url = '{}'",
+        database.url
+    );
+    Box::pin(two_workers_notify_once(&parking, "unused")).await;
+}
+
+#[tokio::test]
+async fn two_workers_notify_once_with_dynamodb() {
+    let (endpoint, account) = (stand_in().endpoint(), Aws::account());
+    create_table(&endpoint, &account).await;
+    let parking = format!(
+        "parking = {{ table = 'parking', region = 'eu-central-1', endpoint = '{endpoint}' }}"
+    );
+    Box::pin(two_workers_notify_once(&parking, &account)).await;
+}
+
+/// Gives the destination and the route in `sections` to a tenant.
+fn owned_by(tenant: &str, sections: &str) -> String {
+    sections
+        .replace(
+            "[destinations.",
+            &format!("[tenants.{tenant}.destinations."),
+        )
+        .replace("[[routes]]", &format!("[[tenants.{tenant}.routes]]"))
+}
+
+#[tokio::test]
+async fn notifications_reach_only_their_subscribers_and_cause_no_others() {
+    let rejecting = MockServer::with_status(422).await.unwrap();
+    let down = MockServer::with_status(503).await.unwrap();
+    let site = Site::new(&[
+        QUICK_RETRIES,
+        &world::orders("beta", "orders", "SECRET"),
+        &owned_by("acme", &served_by(&rejecting, &routed("app", "", ""))),
+        &owned_by("acme", &routed("acme", "", SUBSCRIBE)),
+        &owned_by("beta", &routed("beta", "", SUBSCRIBE)),
+        &redirected(blocks(GUIDE, "toml")[1], "env:SLACK_URL", "slack"),
+        &routed("archive", "", "type = '*'"),
+        &served_by(&rejecting, &routed("rejecting", "", SUBSCRIBE)),
+        &served_by(&down, &routed("down", IMPATIENT, SUBSCRIBE)),
+    ])
+    .await;
+    let gateway = site.serve().await;
+    send(&gateway, "a1", json!({ "n": 1 })).await;
+    send(&gateway, "a2", json!({ "n": 2 })).await;
+    let forged = world::order("beta/orders", "another secret", "b1", "b", "");
+    for _ in 0..10 {
+        assert_eq!(status(&gateway, &forged).await, Some(401));
+    }
+    site.prints("parked show --destination rejecting", "422 Unprocessable")
+        .await;
+    next_attempt(&down).await;
+    for message in exactly(&site, "slack", 2).await {
+        assert!(message["text"].is_string(), "{message}");
+    }
+    for (tenant, kind, field, value) in [
+        ("acme", "hookgate.key.parked", "event_id", "a1"),
+        ("beta", "hookgate.source.rejecting", "source", "orders"),
+    ] {
+        let own = bodies(&received(&site, tenant, 1).await);
+        assert_eq!(own.len(), 1, "{own:?}");
+        assert_eq!(own[0]["type"], kind);
+        assert_eq!(own[0]["tenant"], tenant);
+        assert_contains(own[0][field].as_str().unwrap(), value);
+    }
+    assert_eq!(ids(&received(&site, "archive", 2).await), ["a1", "a2"]);
+}

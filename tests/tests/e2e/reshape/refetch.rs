@@ -1,0 +1,109 @@
+//! Tests `refetch` against a mock of the provider's API.
+
+use std::sync::atomic::AtomicBool;
+
+use super::*;
+
+const GUIDE: &str = include_str!("../../../../docs/guides/refetch.md");
+
+/// Returns a site whose destination `app` fetches `/ID` from `api`.
+async fn fetching_from(api: &MockServer, more: &str) -> Site {
+    let refetch = format!(
+        "[destinations.app.refetch]\nurl = 'http://{}/{{{{ event.id }}}}'\nallow_private = true\n\
+         breaker_rest = '200ms'\n{more}",
+        api.address
+    );
+    Site::new(&[QUICK_RETRIES, &routed("app", &refetch, "")]).await
+}
+
+#[tokio::test]
+async fn the_guide_replaces_a_thin_event_of_stripe_with_the_full_event() {
+    const FULL: &str = r#"{"id":"evt_123","data":{"developer_message_summary":"1 invalid event"}}"#;
+    let stripe = MockServer::start(|_| Some((200, FULL.into())))
+        .await
+        .unwrap();
+    let config = redirected(
+        blocks(GUIDE, "toml")[0],
+        "https://app.example.com/stripe",
+        "app",
+    );
+    let local = format!("allow_private = true\nurl = \"http://{}", stripe.address);
+    let site = Site::new(&[&replaced(&config, "url = \"https://api.stripe.com", &local)]).await;
+    let mut command = site.command("serve");
+    command
+        .env("STRIPE_SECRET", SECRET)
+        .env("STRIPE_AUTHORIZATION", "Bearer the-key-of-the-tests");
+    let gateway = Box::pin(Gateway::spawn(command, site.path()))
+        .await
+        .unwrap();
+    let thin = blocks(GUIDE, "json")[0];
+    accept(
+        &gateway,
+        &sign::stripe("acme/stripe", SECRET, sign::now(), thin),
+    )
+    .await;
+
+    let delivered = received(&site, "app", 1).await.remove(0);
+    assert_eq!(delivered.body, FULL);
+    assert_eq!(delivered.header("ce-id"), "evt_123");
+    assert_eq!(
+        delivered.header("ce-type"),
+        "stripe.v1.billing.meter.error_report_triggered"
+    );
+    assert_eq!(delivered.header("authorization"), "");
+    let fetches = stripe.requests();
+    assert_eq!(fetches.len(), 1);
+    assert_eq!(fetches[0].line(), "GET /v2/core/events/evt_123");
+    assert_eq!(
+        fetches[0].header("authorization"),
+        "Bearer the-key-of-the-tests"
+    );
+    assert_ne!(fetches[0].header("stripe-version"), "");
+}
+
+#[tokio::test]
+async fn timeouts_open_the_breaker_of_the_refetch_and_events_wait() {
+    const OPEN: &str = "hookgate_worker_refetch_circuit_open{destination=\"app\"}";
+    let responds = Arc::new(AtomicBool::new(false));
+    let shared = Arc::clone(&responds);
+    let api = MockServer::start(move |_| shared.load(Ordering::SeqCst).then(|| (200, "[]".into())));
+    let site = fetching_from(
+        &api.await.unwrap(),
+        "timeout = '500ms'\nbreaker_failures = 2",
+    )
+    .await;
+    let gateway = site.serve().await;
+    send(&gateway, "a1", json!({ "n": 1 })).await;
+    send(&gateway, "a2", json!({ "n": 2 })).await;
+    shows(&gateway, OPEN, 1).await;
+    assert!(requests(&site, "app").is_empty());
+
+    responds.store(true, Ordering::SeqCst);
+    assert_eq!(ids(&received(&site, "app", 2).await), ["a1", "a2"]);
+    shows(&gateway, OPEN, 0).await;
+}
+
+#[tokio::test]
+async fn a_missing_resource_is_retried_and_a_gone_or_large_one_parks_at_once() {
+    let api = MockServer::start(|request| {
+        Some(match request.head.uri.path() {
+            "/missing" => (404, String::new()),
+            "/gone" => (410, String::new()),
+            "/large" => (200, "x".repeat(5000)),
+            _ => (200, "[]".into()),
+        })
+    });
+    let api = api.await.unwrap();
+    let site = fetching_from(&api, "max_body = '4KiB'").await;
+    edit(&site, "retry = {", "retry = { attempts = 3,");
+    let gateway = site.serve().await;
+    for (id, attempts) in [("missing", 3), ("gone", 1), ("large", 1)] {
+        let before = api.requests().len();
+        send(&gateway, id, json!({ "id": id })).await;
+        parked(&site, id, "the refetch failed:").await;
+        assert_eq!(api.requests().len() - before, attempts, "{id}");
+    }
+    // The API's 410 has not paused the destination.
+    send(&gateway, "present", json!({})).await;
+    assert_eq!(ids(&received(&site, "app", 1).await), ["present"]);
+}

@@ -1,0 +1,169 @@
+//! Tests the built-in transforms, and the path from `plugin new --transform` to a live reload.
+
+use super::*;
+
+const GUIDE: &str = include_str!("../../../../docs/guides/transforms.md");
+
+#[tokio::test]
+async fn redact_replaces_the_guides_fields_and_parks_a_body_that_it_cannot_read() {
+    let config = redirected(
+        blocks(GUIDE, "toml")[0],
+        "https://analytics.example.com/events",
+        "app",
+    );
+    let site = Site::new(&[HISTORY, &config]).await;
+    let gateway = site.serve().await;
+    let body = |text: &str| json!({ "user": { "Email": text }, "data": [{ "card": text }], "card": "kept" });
+    send(&gateway, "a1", body("confidential")).await;
+    assert_eq!(
+        bodies(&received(&site, "app", 1).await),
+        [body("[redacted]")]
+    );
+    site.prints("history show a1", "confidential").await;
+
+    accept(
+        &gateway,
+        &with_header(
+            event("a2", b"email: confidential"),
+            "content-type",
+            "text/plain",
+        ),
+    )
+    .await;
+    parked(&site, "a2", "the transform failed:").await;
+    assert_eq!(requests(&site, "app").len(), 1);
+
+    fs::write(site.path().join("example.json"), blocks(GUIDE, "json")[0]).unwrap();
+    site.run("plugin test redact --examples example.json").await;
+}
+
+#[tokio::test]
+async fn split_resumes_at_the_failed_item_after_a_retry_a_kill_and_parking() {
+    let stage = Arc::new(AtomicU16::new(0));
+    let shared = Arc::clone(&stage);
+    let server = MockServer::start(move |request| {
+        let status = match (
+            shared.load(Ordering::SeqCst),
+            request.header("ce-id").as_str(),
+        ) {
+            (0, "i1") => 503,
+            (1, "i2") => 422,
+            _ => 200,
+        };
+        Some((status, String::new()))
+    });
+    let server = server.await.unwrap();
+    let config = redirected(
+        blocks(GUIDE, "toml")[1],
+        "https://app.example.com/events",
+        "app",
+    );
+    let site = Site::new(&[QUICK_RETRIES, HISTORY, &served_by(&server, &config)]).await;
+    let gateway = site.serve().await;
+    let items = ["i0", "i1", "i2", "i3"].map(|id| json!({ "id": id, "kind": "opened" }));
+    send(&gateway, "a1", json!({ "events": items })).await;
+    until_within(PATIENCE, "the second item is retried", async || {
+        server.requests().len() >= 3
+    })
+    .await;
+
+    gateway.kill().await.unwrap();
+    stage.store(1, Ordering::SeqCst);
+    let gateway = site.serve().await;
+    parked(&site, "a1", "422 Unprocessable").await;
+    stage.store(2, Ordering::SeqCst);
+    site.run("parked retry --all").await;
+    send(&gateway, "a2", json!({ "events": [] })).await;
+    recorded(&site, "a2", "app", "filtered").await;
+
+    // Only consecutive attempts with one key are merged, so starting again or changing a key would add an entry.
+    let mut attempts = server.requests();
+    attempts.dedup_by_key(|request| request.header("idempotency-key"));
+    assert_eq!(bodies(&attempts), items);
+    let first = attempts[0].header("idempotency-key");
+    let key = first.strip_suffix("_0").unwrap();
+    for (index, request) in attempts.iter().enumerate() {
+        assert_eq!(request.header("idempotency-key"), format!("{key}_{index}"));
+        assert_eq!(request.header("ce-type"), "hmac.opened");
+    }
+}
+
+#[tokio::test]
+async fn each_item_has_its_own_attempts() {
+    let count = AtomicU16::new(0);
+    let server = MockServer::start(move |_| {
+        Some((
+            [500, 200][usize::from(count.fetch_add(1, Ordering::SeqCst) % 2)],
+            String::new(),
+        ))
+    });
+    let server = server.await.unwrap();
+    let app = served_by(&server, &routed("app", "transform = 'split'", ""));
+    let site = Site::new(&["retry = { attempts = 2, first = '10ms' }", HISTORY, &app]).await;
+    let gateway = site.serve().await;
+    send(&gateway, "a1", json!([0, 1, 2])).await;
+    recorded(&site, "a1", "app", "delivered").await;
+    assert_eq!(bodies(&server.requests()), [0, 0, 1, 1, 2, 2]);
+}
+
+/// Runs a `hookgate` command of the guide. Builds share their dependencies with the other tests.
+async fn run_line(site: &Site, line: &str) {
+    let mut command = site.command(line.strip_prefix("hookgate ").unwrap());
+    command.env("CARGO_TARGET_DIR", world::PLUGIN_CRATES);
+    let output = command.output().await.unwrap();
+    assert!(output.status.success(), "{line}: {output:?}");
+}
+
+#[tokio::test]
+async fn a_new_transform_is_built_tested_reloaded_and_limited() {
+    // It splits an array, unless the event's id names a way to exceed a limit.
+    const HOSTILE: &str = include_str!("hostile.rs.txt");
+    let site = Site::new(&[&routed("app", "transform = 'transforms/tidy.wasm'", "")]).await;
+    edit(&site, "plugins.watch = '0s'", "plugins.watch = '200ms'");
+    let lines: Vec<_> = blocks(GUIDE, "sh")[0].lines().collect();
+    for line in &lines {
+        run_line(&site, line).await;
+    }
+    let gateway = site.serve().await;
+    send(&gateway, "a1", json!({ "n": 1 })).await;
+    received(&site, "app", 1).await;
+
+    fs::write(site.path().join("tidy/src/lib.rs"), HOSTILE).unwrap();
+    run_line(&site, lines[1]).await;
+    until_within(PATIENCE, "the new build is loaded", async || {
+        gateway
+            .metric("hookgate_reloads_total{result=\"taken\"}")
+            .await
+            .unwrap_or(0)
+            > 0
+    })
+    .await;
+    send(&gateway, "a2", json!([{ "n": 2 }, { "n": 3 }])).await;
+    received(&site, "app", 3).await;
+    for (id, error) in [
+        ("endless", "units of fuel"),
+        ("memory", "bytes of memory"),
+        ("recursive", "limit of the stack"),
+        ("huge", "output exceeds"),
+        ("items", "10000 items"),
+    ] {
+        send(&gateway, id, json!([])).await;
+        parked(&site, id, error).await;
+    }
+
+    fs::write(site.path().join("transforms/tidy.wasm"), "not a component").unwrap();
+    until("the broken file is rejected", async || {
+        gateway
+            .metric("hookgate_reloads_total{result=\"refused\"}")
+            .await
+            .unwrap_or(0)
+            > 0
+    })
+    .await;
+    send(&gateway, "a3", json!([{ "n": 4 }, { "n": 5 }])).await;
+    let delivered = received(&site, "app", 5).await;
+    assert_eq!(
+        bodies(&delivered[1..]),
+        [2, 3, 4, 5].map(|n| json!({ "n": n }))
+    );
+}

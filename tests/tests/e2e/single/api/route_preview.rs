@@ -1,0 +1,92 @@
+//! Tests `hookgate routes test` and the API's preview. The browser tests cover an API tenant's filter and template.
+
+use super::*;
+
+fn record(site: &Site, secret: &str, id: &str) {
+    let order = world::order("acme/orders", secret, id, "a", "");
+    let headers: std::collections::BTreeMap<_, _> = order.headers.into_iter().collect();
+    let recording = json!([{
+        "provider": "hmac", "scheme": "hmac", "kind": "webhook", "expect": "valid", "timestamp_now": 1_700_000_000,
+        "method": "POST", "hookgate_target": order.target, "headers": headers, "body": str::from_utf8(&order.body).unwrap(),
+    }]);
+    site.write("order.json", &recording.to_string());
+}
+
+#[tokio::test]
+async fn a_recorded_delivery_is_authenticated_filtered_and_rendered_but_not_sent() {
+    const TEST: &str = "routes test order.json";
+    let application = Application::start().await;
+    let template =
+        r#"template = { format = "text", body = "\u001b[2J{{ body.id }} at {{ event.time }}" }"#;
+    let tenant = application.tenant("acme", template);
+    let site = Site::new(&format!("{tenant}when = \"body.id == 'a1'\"\n"));
+    assert_contains(&site.run(TEST, 1).await, "order.json");
+    record(&site, "another secret of the provider", "a1");
+    assert_contains(&site.run(TEST, 1).await, "the plugin rejects it");
+    record(&site, SECRET, "a2");
+    assert_eq!(site.json(TEST).await["routes"][0]["result"], "filtered");
+
+    record(&site, SECRET, "a1");
+    let printed = site.run(TEST, 0).await;
+    assert_contains(&printed, &format!("POST {}", application.url));
+    assert_contains(&printed, "a1 at 2023-11-14");
+    assert!(!printed.contains('\u{1b}'), "{printed:?}");
+
+    site.configure(&application.tenant("acme", "template.path = '/{{ body.missing }}'"));
+    assert_contains(&site.run(TEST, 1).await, "parked: the template failed");
+    site.configure(&format!("{tenant}type = 'hmac.other'\n"));
+    assert_contains(&site.run(TEST, 1).await, "no route matches it");
+    assert_eq!(application.mock.calls(), 0);
+}
+
+#[tokio::test]
+async fn a_tenant_previews_only_its_own_events_routes_and_destinations() {
+    let application = Application::start().await;
+    let site = site_with(&format!("[history]\n{}", global(&application)));
+    let gateway = site.serve().await;
+    let client = Client::of(&gateway);
+    client.onboard("acme", &application).await;
+    client.create("other", json!({})).await;
+    send(&gateway, "acme", "a1").await;
+    application.receives(&["acme a1", "acme a1"]).await;
+    until("the history has the event", async || {
+        let mut show = gateway::command(site.path());
+        show.args(["history", "show", "a1"])
+            .output()
+            .await
+            .unwrap()
+            .status
+            .success()
+    })
+    .await;
+    let mut changed = destination(&application);
+    changed["secret_headers"] = json!({ "x-key": "hush" });
+    client
+        .expect("PUT tenants/acme/destinations/app", changed, 200)
+        .await;
+
+    let line = "GET tenants/acme/deliveries/a1/preview";
+    let token = json!({ "name": "acme", "role": "tenant", "tenant": "acme" });
+    let token = client.expect("POST tokens", token, 201).await;
+    let own = client
+        .send(token["secret"].as_str().unwrap(), line, Vec::new(), 200)
+        .await;
+    assert_eq!(own["routes"][0]["name"], "all");
+    for (preview, has_global) in [
+        (own, false),
+        (client.expect(line, json!({}), 200).await, true),
+        (site.json("routes test a1").await, true),
+    ] {
+        let text = preview.to_string();
+        assert_contains(&text, "x-key: ***");
+        assert_eq!(
+            (text.contains("archive"), text.contains("hush")),
+            (has_global, false),
+            "{text}"
+        );
+    }
+    client
+        .expect(&line.replace("acme", "other"), json!({}), 404)
+        .await;
+    assert_eq!(application.mock.calls(), 2);
+}
