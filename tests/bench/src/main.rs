@@ -14,6 +14,7 @@
 //! | `worker` | consumes the embedded queue with the worker (see [`worker`]) |
 //! | `single` | measures the path from provider to application in one and two processes (see [`single`]) |
 //! | `builds` | compares builds of the single program on that path |
+//! | `reshape` | measures the cost of filters, templates and transforms on that path |
 //! | `tracing` | measures the cost of traces on that path |
 //! | `isolation`, `drain` | measure the effect of an outage on another tenant, and a large backlog (see [`isolation`]) |
 //! | `history-ingest`, `history-search` | measure the cost of recording, and searches in a large history (see [`history`]) |
@@ -74,7 +75,8 @@ const USAGE: &str = "ladder serve 1|2|3, ladder sandbox, ladder sign LENGTH COUN
     ladder silent, ladder endless-plugin FILE, ladder fsync DIRECTORY, ladder queue HOOKGATE DEPTH, \
     ladder worker HOOKGATE WORKER.., ladder backlog HOOKGATE WORKER DEPTH, \
     ladder poison HOOKGATE WORKER SVG, ladder parked HOOKGATE WORKER.., ladder postgres HOOKGATE WORKER, \
-    ladder hot-row HOOKGATE WORKER, ladder single HOOKGATE WORKER, ladder builds HOOKGATE.., ladder tracing HOOKGATE.., \
+    ladder hot-row HOOKGATE WORKER, ladder single HOOKGATE WORKER, ladder builds HOOKGATE.., ladder reshape HOOKGATE REDACT.wasm ROUNDS, \
+    ladder tracing HOOKGATE.., \
     ladder isolation HOOKGATE, ladder drain HOOKGATE EVENTS, ladder history-ingest HOOKGATE, ladder history-search HOOKGATE EVENTS, \
     ladder large HOOKGATE [DIRECTORY], ladder control HOOKGATE TENANTS, ladder console HOOKGATE sqlite|postgres EVENTS TENANTS";
 
@@ -145,6 +147,7 @@ fn measure(arguments: &[&str]) -> queue::Result<()> {
         ["parked", gateway, ref workers @ ..] => parking::large(gateway, workers),
         ["postgres", gateway, worker] => postgres::speed([gateway, worker]),
         ["hot-row", gateway, worker] => hot_row::compare([gateway, worker]),
+        ["reshape", gateway, redact, rounds] => single::reshape::compare(gateway, redact, rounds),
         ["tracing", gateway, ref others @ ..] => single::tracing::compare(gateway, others),
         ["large", gateway, ref parent @ ..] if parent.len() < 2 => {
             large::measure(gateway, parent.first().copied())

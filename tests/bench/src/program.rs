@@ -115,9 +115,11 @@ pub fn github_event_with(tenant: &str, key: u32, n: u32, text: &str) -> Request<
 /// Returns the key and the number of the [`github_event`] that an application has received.
 pub fn event_id(headers: &http::HeaderMap) -> Option<(usize, u32)> {
     let (key, n) = headers
-        .get("x-github-delivery")?
+        .get("ce-id")?
         .to_str()
         .ok()?
+        .split('~')
+        .next()?
         .split_once('-')?;
     Some((key.parse().ok()?, n.parse().ok()?))
 }

@@ -9,6 +9,8 @@
     reason = "a program for people"
 )]
 
+mod paired;
+pub mod reshape;
 pub mod tracing;
 
 use std::fmt::Write as _;
@@ -28,7 +30,9 @@ use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::open_loop::{attempt, connect};
-use crate::program::{HEAD, Program, SOURCE, destination, event_id, github_event};
+use crate::program::{
+    HEAD, Program, SOURCE, TEXT_LENGTH, destination, event_id, github_event_with,
+};
 use crate::queue::{Result, memory};
 use crate::{median, worker};
 
@@ -45,11 +49,13 @@ enum Setup<'a> {
     OneProcess(u32),
     /// `hookgate serve` with one tenant. It sends this fraction of the traces to the collector at this address.
     Traced(&'a str, SocketAddr),
+    /// `hookgate serve` with a filter, a template or a transform.
+    Reshaped(&'a reshape::Variant<'a>),
 }
 
 impl Setup<'_> {
     /// Starts the programs. The first one is the gateway.
-    fn start(
+    async fn start(
         self,
         gateway: &str,
         directory: &Path,
@@ -70,6 +76,9 @@ impl Setup<'_> {
                     )?;
                 }
                 Ok(vec![Program::start(gateway, "serve", &config, &text)?])
+            }
+            Self::Reshaped(variant) => {
+                Ok(vec![variant.start(gateway, &config, application).await?])
             }
             Self::Traced(ratio, collector) => {
                 let variables = [
@@ -114,6 +123,7 @@ impl Setup<'_> {
     fn name(self) -> String {
         match self {
             Self::TwoProcesses(_) => "gateway and worker".into(),
+            Self::Reshaped(variant) => variant.name.into(),
             Self::Traced(ratio, _) => format!("tracing with the ratio {ratio}"),
             Self::OneProcess(1) => "one process, 1 tenant".into(),
             Self::OneProcess(tenants) => format!("one process, {tenants} tenants"),
@@ -121,9 +131,13 @@ impl Setup<'_> {
     }
 }
 
-fn requests(key: u32, events: u32) -> Vec<Request<Full<Bytes>>> {
+fn requests(setup: Setup<'_>, key: u32, events: u32) -> Vec<Request<Full<Bytes>>> {
+    let text = match setup {
+        Setup::Reshaped(_) => reshape::fields(),
+        _ => "x".repeat(TEXT_LENGTH),
+    };
     (0..events / KEYS)
-        .map(|n| github_event("t", key, n))
+        .map(|n| github_event_with("t", key, n, &text))
         .collect()
 }
 
@@ -141,7 +155,7 @@ async fn round(setup: Setup<'_>, gateway: &str, events: u32) -> Result<Round> {
         tempfile::tempdir()?,
     );
     let (application, began) = (listener.local_addr()?, Instant::now());
-    let programs = setup.start(gateway, directory.path(), application)?;
+    let programs = setup.start(gateway, directory.path(), application).await?;
     let (start_time, idle_mebibytes) = (
         began.elapsed(),
         programs
@@ -169,7 +183,7 @@ async fn round(setup: Setup<'_>, gateway: &str, events: u32) -> Result<Round> {
     for key in 0..KEYS {
         senders.push((
             connect(programs[0].addresses[0]).await?,
-            requests(key, events),
+            requests(setup, key, events),
         ));
     }
     let cpu_time = || {
