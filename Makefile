@@ -110,7 +110,7 @@ fuzz: ## Fuzz every parser of untrusted input: FUZZ_SECONDS=60 for each target
 lint: setup ## Check the format and lints of Rust and Python, the API documentation, and the number of dependencies
 	cargo fmt --all --check
 	cargo fmt --all --check --manifest-path plugins/Cargo.toml
-	cargo fmt --check --manifest-path plugins/transforms/Cargo.toml
+	cargo fmt --all --check --manifest-path plugins/transforms/Cargo.toml
 	cargo fmt --all --check --manifest-path tests/fuzz/targets/Cargo.toml
 	@scripts/lint-python.sh
 	$(CACHED) cargo clippy $(CARGO_FLAGS) --workspace --all-targets $(if $(CI),-- -D warnings)
