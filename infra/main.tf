@@ -174,6 +174,7 @@ module "configuration" {
   tls                           = var.tls
   drain_delay_seconds           = var.drain_delay_seconds
   server                        = local.server
+  idle_metrics                  = var.idle_metrics
   plugins                       = var.plugins
   sqs                           = var.sqs
   pressure                      = var.pressure

@@ -399,6 +399,13 @@ variable "server" {
   default = {}
 }
 
+variable "idle_metrics" {
+  description = "Whether sources and destinations without activity have metrics (see docs/operations/monitoring.md). `true` omits the key `admin.idle_metrics`, for an image that does not know it."
+  type        = bool
+  default     = false
+  nullable    = false
+}
+
 variable "plugins" {
   description = "Limits for the `[plugins]` section (see docs/reference/configuration.md)."
   type = object({

@@ -115,6 +115,7 @@ pub(crate) struct ListedDestination<'a> {
     /// `None` if the destination's pauses are not stored.
     stored_pause: Option<&'a StoredPause>,
     has_metrics: bool,
+    pub has_activity: bool,
     is_refetch_suspended: Option<bool>,
 }
 
@@ -126,6 +127,7 @@ pub(crate) fn listed<D>(destinations: &Destinations<D>) -> Vec<ListedDestination
         breaker: &to.breaker,
         stored_pause: None,
         has_metrics: true,
+        has_activity: true,
         is_refetch_suspended: None,
     })
     .collect()
@@ -161,6 +163,7 @@ impl<'a, P: Parking> AdminRoutes<'a, P> {
             breaker: &active.destination.breaker,
             stored_pause: Some(&active.stored_pause),
             has_metrics: active.has_metrics(),
+            has_activity: active.has_activity(),
             is_refetch_suspended: active.is_refetch_suspended(),
         });
         Self {

@@ -213,6 +213,14 @@ impl WorkerInstance {
         AdminRoutes::of(&self.work, &self.work.routing.load()).metrics()
     }
 
+    /// Like [`Self::metrics`], but creates no series for a destination that has had no attempt and no pause.
+    pub fn metrics_without_idle(&self) -> String {
+        let routing = self.work.routing.load();
+        let mut routes = AdminRoutes::of(&self.work, &routing);
+        routes.destinations.retain(|listed| listed.has_activity);
+        routes.metrics()
+    }
+
     /// Responds to an admin request for `/destinations` or `/parked`. The caller must have checked access.
     pub async fn command(&self, head: &Parts, body: Incoming) -> AdminResponse {
         let routing = self.work.routing.load_full();

@@ -44,8 +44,8 @@ pub(crate) struct Declaration {
 pub(crate) struct ActiveDestination<D> {
     pub destination: Destination<D>,
     pub declaration: Declaration,
-    /// Whether the destination has metric series. A tenant's destination gets them with its first attempt.
-    has_metrics: AtomicBool,
+    /// Whether the destination has had an attempt, or was seen paused.
+    has_activity: AtomicBool,
     /// The latest error, and the destination's number of deliveries at that time.
     last_failure: Mutex<Option<(u64, String)>>,
     pub load: DestinationLoad,
@@ -56,8 +56,18 @@ pub(crate) struct ActiveDestination<D> {
 }
 
 impl<D> ActiveDestination<D> {
+    /// Returns whether the destination has metric series. A tenant's destination has none while it is idle.
     pub fn has_metrics(&self) -> bool {
-        self.has_metrics.load(Relaxed) || self.stored_pause.is_paused()
+        !self.declaration.is_owned || self.has_activity()
+    }
+
+    /// Returns whether the destination has had an attempt, a pause or an open circuit. The result stays true, so that
+    /// the gauges return to zero when a pause ends.
+    pub fn has_activity(&self) -> bool {
+        if self.stored_pause.is_paused() || self.destination.breaker.is_open() {
+            self.has_activity.store(true, Relaxed);
+        }
+        self.has_activity.load(Relaxed)
     }
 
     /// Returns whether the circuit of the destination's `refetch` is open, if it has one.
@@ -76,7 +86,7 @@ impl<D> ActiveDestination<D> {
 
     /// Records an attempt, with its error if it failed.
     pub fn attempted(&self, error: Option<String>) {
-        self.has_metrics.store(true, Relaxed);
+        self.has_activity.store(true, Relaxed);
         if let Some(error) = error {
             let deliveries = self.destination.breaker.deliveries();
             *self
@@ -111,7 +121,7 @@ pub(crate) fn activate<D>(
         });
         let active = ActiveDestination {
             destination,
-            has_metrics: AtomicBool::new(!declaration.is_owned),
+            has_activity: AtomicBool::new(false),
             declaration,
             last_failure: Mutex::default(),
             load: DestinationLoad::default(),
@@ -130,7 +140,7 @@ fn take_over<D>(new: &mut Arc<ActiveDestination<D>>, old: &Arc<ActiveDestination
     if was.error == is.error && was.fingerprint == is.fingerprint {
         *new = Arc::clone(old);
     } else {
-        new.has_metrics.fetch_or(old.has_metrics(), Relaxed);
+        new.has_activity.fetch_or(old.has_activity(), Relaxed);
         new.stored_pause
             .apply(old.stored_pause.is_paused(), &new.destination.breaker);
     }

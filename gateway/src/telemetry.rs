@@ -1,8 +1,7 @@
 //! The gateway's metrics and log rate limits. Other modules record metrics through typed methods, so metric names
 //! appear only in this module and its submodules.
 //!
-//! The counters that every delivery updates are looked up once, when the source is created. Each update then costs one
-//! atomic addition.
+//! The counters that every delivery updates are looked up once per source. Each update then costs one atomic addition.
 
 mod certificates;
 mod consumers;
@@ -13,8 +12,8 @@ mod registry;
 mod source;
 pub mod target;
 
-use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use hookgate_control::ControlMetrics;
@@ -48,6 +47,7 @@ const SLOW: Duration = Duration::from_secs(1);
 /// All of the gateway's metrics, and the rate limiters of its log.
 pub struct Telemetry {
     registry: Registry,
+    shows_idle: AtomicBool,
     deliveries: Family<DeliveryLabels, Counter>,
     rejected: Family<RejectLabels, Counter>,
     faults: Family<FaultLabels, Counter>,
@@ -160,37 +160,39 @@ impl Telemetry {
         self.ttl_missing.set(seconds);
     }
 
+    /// Sets whether the sources that are created from now on have series before their first delivery.
+    pub fn show_idle(&self, is_shown: bool) {
+        self.shows_idle.store(is_shown, Relaxed);
+    }
+
+    /// Returns whether sources and destinations without activity have series.
+    pub fn shows_idle(&self) -> bool {
+        self.shows_idle.load(Relaxed)
+    }
+
     /// Creates the metrics handle of a source.
     pub fn source(&self, tenant: &Name, source: &Name) -> SourceMetrics {
-        let (tenant, source) = (tenant.to_string(), source.to_string());
-        let counter = |outcome: OutcomeLabel| {
-            let labels = DeliveryLabels {
-                tenant: tenant.clone(),
-                source: source.clone(),
-                outcome: outcome.name(),
-            };
-            self.deliveries.get_or_create_owned(&labels)
-        };
-        SourceMetrics {
-            outcomes: OutcomeLabel::ALL.map(counter),
+        let metrics = SourceMetrics {
+            outcomes: OnceLock::new(),
+            all_outcomes: self.deliveries.clone(),
             steps: Default::default(),
             all_steps: self.source_steps.clone(),
             lines: Arc::clone(&self.lines),
             refusals: RejectionLimiters::of(&self.lines),
-            tenant,
-            source,
+            tenant: tenant.to_string(),
+            source: source.to_string(),
+        };
+        if self.shows_idle() {
+            metrics.counters();
         }
+        metrics
     }
 
     /// Removes the series that every source has, so that sources that come and go do not accumulate.
     pub fn remove_source(&self, metrics: &SourceMetrics) {
         let (tenant, source) = (|| metrics.tenant.clone(), || metrics.source.clone());
         for outcome in OutcomeLabel::ALL {
-            self.deliveries.remove(&DeliveryLabels {
-                tenant: tenant(),
-                source: source(),
-                outcome: outcome.name(),
-            });
+            self.deliveries.remove(&metrics.outcome_labels(outcome));
         }
         for step in Step::ALL {
             let labels = labels::SourceStepLabels {

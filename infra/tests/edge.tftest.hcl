@@ -238,3 +238,21 @@ run "the_dashboard_shows_the_worker" {
     error_message = aws_cloudwatch_dashboard.this.dashboard_body
   }
 }
+
+run "idle_metrics_are_off_by_default" {
+  assert {
+    condition     = strcontains(output.configuration, "[admin]\nidle_metrics = false\n")
+    error_message = output.configuration
+  }
+}
+
+run "idle_metrics_true_omits_the_key" {
+  variables {
+    idle_metrics = true
+  }
+
+  assert {
+    condition     = !strcontains(output.configuration, "idle_metrics")
+    error_message = output.configuration
+  }
+}

@@ -178,6 +178,10 @@ pub(crate) struct Admin {
     /// the gateway is ready, and every other path returns 401. The commands `events`, `rejects`, `claims` and `health`
     /// send the token when they read this file. Default: none, so no token is required.
     pub token: Option<SecretRef>,
+    /// Whether `/metrics` has series for sources and destinations that have had no activity since the process started.
+    /// With `false`, [scrapes stay small](../operations/monitoring.md#idle-sources-and-destinations) however many
+    /// sources there are. Default `true`.
+    pub idle_metrics: bool,
 }
 
 impl Default for Admin {
@@ -186,6 +190,7 @@ impl Default for Admin {
             listen: "127.0.0.1:8081".into(),
             hosts: Vec::new(),
             token: None,
+            idle_metrics: true,
         }
     }
 }

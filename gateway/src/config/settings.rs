@@ -110,6 +110,8 @@ pub struct Settings {
     pub admin_hosts: Vec<String>,
     /// A reference to the admin listener's bearer token.
     pub admin_token: Option<SecretRef>,
+    /// Whether sources and destinations without activity have metric series.
+    pub idle_metrics: bool,
     /// The management API, if it is on.
     pub api: Option<ApiSettings>,
     /// Whether deliveries are received over TLS.
@@ -300,7 +302,7 @@ impl Settings {
         }
         keep! {
             "[server]": listen, is_tls, acme, proxies, http, drain_delay;
-            "[admin]": admin_listen, admin_hosts, admin_token;
+            "[admin]": admin_listen, admin_hosts, admin_token, idle_metrics;
             "[plugins]": plugin;
             "[store] and [queue]": backend, timing, max_message, worker_queue;
             "[queue.listen]": consumers;

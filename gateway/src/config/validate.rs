@@ -52,6 +52,7 @@ pub(super) fn validate(mut config: Config, directory: &Path, problems: &mut Prob
         admin_listen: address(&config.admin.listen, "admin", problems),
         admin_hosts: config.admin.hosts.clone(),
         admin_token: config.admin.token.as_ref().map(|at| at.below(directory)),
+        idle_metrics: config.admin.idle_metrics,
         is_tls: server.tls_certificate.is_some()
             || !server.certificates.is_empty()
             || server.acme.is_some(),

@@ -108,7 +108,10 @@ impl<B: Backend> AdminHandler<B> {
         let mut text = self.gateway.telemetry.encode();
         if let Some(worker) = self.worker.get() {
             text.truncate(text.trim_end_matches("# EOF\n").len());
-            text.push_str(&worker.metrics());
+            text.push_str(&match self.gateway.telemetry.shows_idle() {
+                true => worker.metrics(),
+                false => worker.metrics_without_idle(),
+            });
         }
         admin::metrics(text)
     }

@@ -152,6 +152,7 @@ pub(super) fn assemble<P: ProblemPolicy>(
         let sandbox = sandbox.map_err(|error| policy.no_sandbox(&error))?;
         (Arc::new(sandbox), Vec::new())
     };
+    given.telemetry.show_idle(loaded.settings.idle_metrics);
     let (control, found) = loaded.control(fetched);
     policy.judge(StartStage::Api, found)?;
     let (registry, found) = match given.running {

@@ -1,6 +1,7 @@
 //! Creates the metrics and registers their names and help texts.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use hookgate_control::ControlMetrics;
 use hookgate_history::RecorderMetrics;
@@ -28,6 +29,7 @@ impl Default for Telemetry {
         let lines = Arc::<LogBudget>::default();
         let mut all = Self {
             registry: Registry::with_prefix("hookgate"),
+            shows_idle: AtomicBool::new(true),
             deliveries: Family::default(),
             rejected: Family::default(),
             faults: Family::default(),

@@ -8,7 +8,7 @@ use hookgate_process::log::LogPermit;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 
-use super::labels::{OutcomeLabel, SourceLabels, SourceStepLabels, Step};
+use super::labels::{DeliveryLabels, OutcomeLabel, SourceLabels, SourceStepLabels, Step};
 use super::log_limit::{LogBudget, RejectionLimiters};
 use crate::delivery::Name;
 
@@ -27,7 +27,8 @@ pub fn unstable_ids_of(tenant: &Name, source: &Name) -> String {
 
 /// The counters of one source, looked up once.
 pub struct SourceMetrics {
-    pub(super) outcomes: [Counter<u64, AtomicU64>; OutcomeLabel::ALL.len()],
+    pub(super) outcomes: OnceLock<[Counter; OutcomeLabel::ALL.len()]>,
+    pub(super) all_outcomes: Family<DeliveryLabels, Counter>,
     /// The counters of each step are created on first use, because most sources never run some of the steps.
     pub(super) steps: [OnceLock<(Counter, Counter<f64, AtomicU64>)>; Step::ALL.len()],
     pub(super) all_steps: SourceSteps,
@@ -43,6 +44,25 @@ impl SourceMetrics {
             tenant: self.tenant.clone(),
             source: self.source.clone(),
         }
+    }
+
+    pub(super) fn outcome_labels(&self, outcome: OutcomeLabel) -> DeliveryLabels {
+        DeliveryLabels {
+            tenant: self.tenant.clone(),
+            source: self.source.clone(),
+            outcome: outcome.name(),
+        }
+    }
+
+    /// Returns the counter of each outcome. The first call creates all their series together, because Prometheus does
+    /// not count the first value of a series as an increase, and would miss the first failure of an active source.
+    pub(super) fn counters(&self) -> &[Counter; OutcomeLabel::ALL.len()] {
+        self.outcomes.get_or_init(|| {
+            OutcomeLabel::ALL.map(|outcome| {
+                self.all_outcomes
+                    .get_or_create_owned(&self.outcome_labels(outcome))
+            })
+        })
     }
 
     pub(super) fn step(&self, step: Step, took: Duration) {
@@ -61,13 +81,19 @@ impl SourceMetrics {
 
     /// Counts a finished delivery by its outcome.
     pub fn ended(&self, outcome: OutcomeLabel) {
-        self.outcomes[outcome as usize].inc();
+        self.counters()[outcome as usize].inc();
         self.lines.ended(outcome);
     }
 
     /// Returns the number of deliveries that ended with this outcome.
     pub fn count(&self, outcome: OutcomeLabel) -> u64 {
-        self.outcomes[outcome as usize].get()
+        if let Some(counters) = self.outcomes.get() {
+            return counters[outcome as usize].get();
+        }
+        // The source may have had deliveries before a reload replaced this handle.
+        let labels = self.outcome_labels(outcome);
+        let known = self.all_outcomes.get(&labels);
+        known.map_or(0, |counter| counter.get())
     }
 
     /// Counts a rejection of this kind for the log's summary line. Returns a permit if the rejection may also be logged

@@ -135,3 +135,19 @@ fn an_answer_is_slow_above_a_second() {
     telemetry.answered(Duration::from_millis(1001));
     assert!(telemetry.encode().contains("hookgate_slow_answers_total 1"));
 }
+
+#[test]
+fn a_hidden_idle_source_gets_all_outcomes_with_its_first_delivery() {
+    let name = |name| Name::new(name).unwrap();
+    let telemetry = Telemetry::default();
+    let series = || telemetry.encode().matches("deliveries_total{").count();
+    telemetry.show_idle(false);
+    let source = telemetry.source(&name("t"), &name("s"));
+    assert_eq!(source.count(OutcomeLabel::Accepted), 0);
+    assert_eq!(series(), 0);
+
+    source.ended(OutcomeLabel::Accepted);
+    assert_eq!(series(), OutcomeLabel::ALL.len());
+    let reloaded = telemetry.source(&name("t"), &name("s"));
+    assert_eq!(reloaded.count(OutcomeLabel::Accepted), 1);
+}

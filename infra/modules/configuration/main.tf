@@ -31,7 +31,7 @@ locals {
       { for key, value in var.server : key => value if value != null },
     )
     # Listens on all interfaces for the load balancer's health checks. Security groups block all other clients.
-    admin   = { listen = "0.0.0.0:${var.admin_port}" }
+    admin   = { listen = "0.0.0.0:${var.admin_port}", idle_metrics = var.idle_metrics ? null : false }
     plugins = merge({ directory = var.plugin_directory }, var.plugins)
     store   = { kind = var.redis == null ? "dynamodb" : "redis", claim_ttl = "${local.claim_ttl}s" }
     "store.dynamodb" = {

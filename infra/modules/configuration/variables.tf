@@ -212,6 +212,13 @@ variable "admin_port" {
   default     = 8081
 }
 
+variable "idle_metrics" {
+  description = "Whether sources and destinations without activity have metrics (see docs/operations/monitoring.md). `true` omits the key `admin.idle_metrics`, for an image that does not know it."
+  type        = bool
+  default     = false
+  nullable    = false
+}
+
 variable "plugin_directory" {
   description = "Directory in the image that contains your custom plugins."
   type        = string

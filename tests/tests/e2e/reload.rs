@@ -301,6 +301,38 @@ async fn a_rotated_secret_a_new_source_and_a_source_that_is_gone_take_effect() -
     Ok(())
 }
 
+#[tokio::test]
+async fn without_idle_metrics_sources_and_destinations_appear_when_used() -> io::Result<()> {
+    let at = site("0s");
+    let config = format!(
+        "{}[destinations.app]\nurl = 'http://127.0.0.1:{}'\nallow_private = true\nsecrets = ['file:app']\n\
+         [[routes]]\nto = ['app']\n",
+        version(0, "0s").replace("[admin]\n", "[admin]\nidle_metrics = false\n"),
+        world::port()
+    );
+    fs::write(
+        at.path().join("app"),
+        format!("whsec_{}", "0123456789abcdef".repeat(3)),
+    )?;
+    fs::write(at.path().join("hookgate.toml"), config)?;
+    let gateway = Gateway::start(at.path(), &[]).await.unwrap();
+    let faults =
+        r#"hookgate_deliveries_total{tenant="acme",source="orders",outcome="plugin-fault"}"#;
+    let paused = r#"hookgate_worker_destination_paused{destination="app"}"#;
+    gateway.signal(Signal::HUP)?;
+    reload(&gateway, "taken", 0).await;
+    for name in [faults, paused] {
+        assert!(gateway.metric(name).await.is_err(), "{name}");
+    }
+
+    let mut to = Connection::to(gateway.ingress);
+    assert_eq!(to.deliver(&signed("1", false)).await?.status, 202);
+    for name in [faults, paused] {
+        until(name, || async { gateway.metric(name).await.is_ok() }).await;
+    }
+    Ok(())
+}
+
 /// Opening a named pipe blocks until it has a writer. If the file watcher did that, it would miss all later changes and
 /// the process could never exit.
 #[tokio::test]
