@@ -4,9 +4,9 @@
 //! rest is deserialized again, so that all problems are reported together. The messages built here never quote a value,
 //! because the value may be a secret.
 
+mod keys;
 mod text;
 
-use std::collections::HashMap;
 use std::path::Path;
 
 use serde::de::DeserializeOwned;
@@ -15,6 +15,7 @@ use toml::de::{DeTable, DeValue, Deserializer, Error};
 
 use crate::problem::{KeyPath, Problem, Problems, nearest};
 use crate::secret::Environment;
+use keys::KeyLines;
 
 /// Maximum number of deserialization errors reported for one file. Each error costs another pass over the file.
 const MAX_MISTAKES: usize = 50;
@@ -40,7 +41,7 @@ pub fn in_s3(file: &Path) -> Option<&str> {
 /// The positions of the keys in a parsed file, used to add line numbers to problems.
 pub struct Document {
     /// The line number of every key.
-    lines: HashMap<KeyPath, usize>,
+    lines: KeyLines,
 }
 
 impl Document {
@@ -67,10 +68,9 @@ impl Document {
     pub fn parse<T: Shape>(text: &str, problems: &mut Problems) -> Option<(Self, T)> {
         let (root, errors) = DeTable::parse_recoverable(text);
         let lines = LineIndex::of(text);
-        let mut document = Self {
-            lines: HashMap::new(),
+        let document = Self {
+            lines: KeyLines::of(root.get_ref(), &|offset| lines.line(offset)),
         };
-        document.enter(root.get_ref(), &KeyPath::default(), &lines);
         let mut is_toml = true;
         for error in &errors {
             let twice = document.twice(error, text, &lines);
@@ -82,24 +82,6 @@ impl Document {
             return None;
         }
         Some((document, config(root, &lines, problems)))
-    }
-
-    fn enter(&mut self, table: &DeTable<'_>, above: &KeyPath, lines: &LineIndex) {
-        for (key, value) in table {
-            let path = above.then(key.get_ref());
-            if let DeValue::Table(below) = value.get_ref() {
-                self.enter(below, &path, lines);
-            }
-            let elements = value.get_ref().as_array().into_iter().flatten();
-            for (index, element) in elements.enumerate() {
-                if let DeValue::Table(below) = element.get_ref() {
-                    let path = path.element(index);
-                    self.enter(below, &path, lines);
-                    self.lines.insert(path, lines.line(element.span().start));
-                }
-            }
-            self.lines.insert(path, lines.line(key.span().start));
-        }
     }
 
     /// If `error` is about a duplicate key or table, returns a problem that names the line of the first definition.
@@ -145,11 +127,9 @@ impl Document {
         let header = before
             .lines()
             .position(|line| table_of(line).as_ref() == Some(path));
-        let is_below = |key: &KeyPath| key.keys().starts_with(path.keys());
-        let below = self.lines.iter().filter(|(key, _)| is_below(key));
         header
             .map(|before| before + 1)
-            .or(below.map(|(_, line)| *line).min())
+            .or_else(|| self.lines.first_under(path.keys()))
     }
 
     /// Returns whether the text has no keys.
@@ -161,8 +141,7 @@ impl Document {
     /// table.
     pub fn locate(&self, problems: &mut Problems) {
         for problem in problems.iter_mut().filter(|problem| problem.line.is_none()) {
-            let mut tables = std::iter::successors(Some(problem.path.clone()), KeyPath::above);
-            problem.line = tables.find_map(|path| self.lines.get(&path).copied());
+            problem.line = self.lines.nearest(problem.path.keys());
         }
     }
 }
