@@ -81,7 +81,7 @@ impl Document {
         if !is_toml {
             return None;
         }
-        Some((document, config(root, &lines, problems)))
+        Some((document, config(root, text, &lines, problems)))
     }
 
     /// If `error` is about a duplicate key or table, returns a problem that names the line of the first definition.
@@ -240,10 +240,18 @@ fn pasted(character: char) -> Option<String> {
 /// Deserializes the file. Invalid entries are reported as problems and replaced by their defaults.
 fn config<T: Shape>(
     mut root: Spanned<DeTable<'_>>,
+    text: &str,
     lines: &LineIndex,
     problems: &mut Problems,
 ) -> T {
     refuse_lists::<T>(root.get_mut(), &KeyPath::default(), problems);
+    if let Ok(config) = T::deserialize(Deserializer::from(root)) {
+        return config;
+    }
+    // Deserialization consumes the tables, which are many times larger than the text. Parsing an invalid file again
+    // saves copying them for every valid file.
+    let (mut root, _) = DeTable::parse_recoverable(text);
+    refuse_lists::<T>(root.get_mut(), &KeyPath::default(), &mut problems.none());
     for _ in 0..MAX_MISTAKES {
         let error = match T::deserialize(Deserializer::from(root.clone())) {
             Ok(config) => return config,
