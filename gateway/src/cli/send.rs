@@ -7,6 +7,7 @@
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use hookgate_message::escape;
@@ -85,7 +86,7 @@ impl SendCommand {
         let mut loaded = config::open(&self.config.config).map_err(SourceError::Config)?;
         let name = source::meant(self.source.as_deref(), &loaded.settings)?;
         // Drop the other sources, so that their secrets are not fetched.
-        let all = &mut loaded.settings.sources;
+        let all = Arc::make_mut(&mut loaded.settings.sources);
         all.retain(|source| format!("{}/{}", source.tenant, source.name) == name);
         let sources = ConfiguredSources::of(&loaded)?;
         let source = sources.get(&name)?;

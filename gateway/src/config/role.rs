@@ -83,7 +83,7 @@ fn remove_gateway(settings: &mut Settings) {
     if let Some(api) = &mut settings.api {
         api.admin_token = None;
     }
-    settings.sources.clear();
+    settings.sources = Vec::new().into();
     settings.pins.clear();
     settings.certificates.clear();
     settings.acme = None;

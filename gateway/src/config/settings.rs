@@ -156,8 +156,8 @@ pub struct Settings {
     pub max_message: usize,
     /// The store for large and spilled events, if there is one.
     pub payloads: Option<PayloadLocation>,
-    /// The sources of all tenants.
-    pub sources: Vec<SourceSettings>,
+    /// The sources of all tenants. Copies of the settings share them, because there may be tens of thousands.
+    pub sources: Arc<Vec<SourceSettings>>,
 }
 
 /// The directory of the operator's own plugins and presets.

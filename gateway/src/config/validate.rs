@@ -84,7 +84,7 @@ pub(super) fn validate(mut config: Config, directory: &Path, problems: &mut Prob
         claim_ttl: fixed(config.store.claim_ttl),
         timing: backends::timing(config, problems),
         max_message: config.queue.max_message.0,
-        sources: sources::sources(config, directory, problems),
+        sources: sources::sources(config, directory, problems).into(),
     };
     backends::store_ttl(config, &settings.timing, problems);
     problems.add_all(sizes::contradiction(config).into_iter().collect());

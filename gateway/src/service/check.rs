@@ -196,7 +196,7 @@ pub fn check_role(file: &Path, reach: CheckScope, role: Role) -> Problems {
 /// Returns a note for each source that explains how its events are identified for deduplication.
 fn rules(loaded: &LoadedConfig, tenants: &Tenants) -> Problems {
     let mut notes = loaded.problems.none();
-    for settings in &loaded.settings.sources {
+    for settings in loaded.settings.sources.as_slice() {
         let source = tenants.find(settings.tenant.as_str(), settings.name.as_str());
         if let Some(rule) = source.and_then(|source| config::rule(source)) {
             notes.add(Problem::note(settings.path(), rule));
@@ -224,7 +224,7 @@ fn unstable_ids(loaded: &LoadedConfig, fetched: &AwsEnvironment) -> Problems {
         return problems;
     };
     let metrics = String::from_utf8_lossy(&metrics);
-    for source in &loaded.settings.sources {
+    for source in loaded.settings.sources.as_slice() {
         let name = telemetry::unstable_ids_of(&source.tenant, &source.name);
         let line = metrics.lines().find_map(|line| line.strip_prefix(&name));
         let count = line

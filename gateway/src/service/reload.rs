@@ -359,7 +359,7 @@ impl Reloader {
 fn log_rotated_files(settings: &Settings, now: &WatchedFiles, before: &WatchedFiles) {
     let is_rotated =
         |at: &SecretRef| matches!(at, SecretRef::File(path) if now.has_changed(path, before));
-    for source in &settings.sources {
+    for source in settings.sources.as_slice() {
         if source.secrets.values().flatten().any(is_rotated) {
             let (tenant, name) = (source.tenant.as_str(), source.name.as_str());
             tracing::info!(target: target::RELOAD, "/{tenant}/{name} now uses a new secret");
