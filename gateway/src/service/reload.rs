@@ -29,7 +29,7 @@ use super::worker::WorkerHost;
 use super::{ActiveConfig, history};
 use crate::config::aws_environment::AwsEnvironment;
 use crate::config::secret::SecretRef;
-use crate::config::{self, Settings};
+use crate::config::{self, LoadedConfig, Settings};
 use crate::http::sqs::AccessKeys;
 use crate::pipeline::Gateway;
 use crate::readiness::Readiness;
@@ -249,12 +249,23 @@ impl Reloader {
 
     fn try_files(&self, tried: &mut LastAttempt) -> Result<usize, String> {
         // Record the files' state before loading them, so that the next poll detects a change made during the reload.
-        if let Ok(loaded) = config::load(&self.file, &tried.remote.fetched) {
-            tried.settings = loaded.for_role(tried.settings.role).settings;
+        // The configuration names the other files, so it is recorded first, and they are recorded after it is parsed.
+        let of_config = files::configuration(&self.file, &tried.files);
+        let read = config::read(&self.file, &tried.remote.fetched);
+        let is_valid = read
+            .as_ref()
+            .is_ok_and(|loaded| !loaded.problems.has_errors());
+        let read = read.map(|loaded| loaded.for_role(tried.settings.role));
+        if is_valid && let Ok(loaded) = &read {
+            tried.settings = loaded.settings.clone();
         }
-        tried.files = tried.look(&self.file);
+        tried.files = files::with_referenced(of_config, &tried.settings, &tried.files)
+            .with_object(&self.file, tried.remote.fetched.text());
         let remote = &mut tried.remote;
-        let outcome = compile(|| self.take(&mut remote.fetched));
+        let outcome = match read {
+            Ok(loaded) => compile(|| self.take(loaded, &mut remote.fetched)),
+            Err(problems) => Err(problems.to_string()),
+        };
         if outcome.is_ok() {
             remote.taken(self);
         } else {
@@ -272,9 +283,9 @@ impl Reloader {
         outcome
     }
 
-    /// Reads, validates and compiles everything, and then applies the result. Returns the number of sources. After an
+    /// Validates and compiles everything, and then applies the result. Returns the number of sources. After an
     /// error, the previous configuration stays active.
-    fn take(&self, fetched: &mut AwsEnvironment) -> Result<usize, String> {
+    fn take(&self, loaded: LoadedConfig, fetched: &mut AwsEnvironment) -> Result<usize, String> {
         let (old, tenants) = (self.live.load_full(), self.gateway.tenants.load().of_file());
         let telemetry = &self.gateway.telemetry;
         let given = StartInputs {
@@ -292,7 +303,7 @@ impl Reloader {
             object: fetched.text().map(<[u8]>::to_vec),
             warnings: old.loaded.problems.none(),
         };
-        let parts = start::assemble(&self.file, &given, fetched, &mut change)?;
+        let parts = start::assemble_from(loaded, &given, fetched, &mut change)?;
         self.certificates.check_added(&parts.certificates)?;
         change::judge_routes(&parts.loaded, &old.loaded, change.object.as_deref())?;
         if let Some(retention) = self.gateway.queue_limits.load().retention {

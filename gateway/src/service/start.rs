@@ -132,7 +132,16 @@ pub(super) fn assemble<P: ProblemPolicy>(
     policy: &mut P,
 ) -> Result<GatewayParts, P::Refusal> {
     let loaded = config::read(file, fetched).map_err(|found| policy.unreadable(found))?;
-    let mut loaded = loaded.for_role(given.role);
+    assemble_from(loaded.for_role(given.role), given, fetched, policy)
+}
+
+/// Like [`assemble`], for a configuration that has already been read and reduced to the role.
+pub(super) fn assemble_from<P: ProblemPolicy>(
+    mut loaded: LoadedConfig,
+    given: &StartInputs<'_>,
+    fetched: &mut AwsEnvironment,
+    policy: &mut P,
+) -> Result<GatewayParts, P::Refusal> {
     policy.judge(StartStage::Configuration, loaded.problems.clone())?;
     // A reload fetches secrets from the region that the gateway started with, because the same names may have different
     // values in another region.

@@ -10,17 +10,27 @@ use crate::config::Settings;
 /// Takes a snapshot of the configuration, plugin and secret files. Reads only the files whose metadata differs from
 /// `before`.
 pub(super) fn snapshot(config: &Path, settings: &Settings, before: &WatchedFiles) -> WatchedFiles {
+    with_referenced(configuration(config, before), settings, before)
+}
+
+/// Takes a snapshot of only the configuration file.
+pub(super) fn configuration(config: &Path, before: &WatchedFiles) -> WatchedFiles {
+    WatchedFiles::default().with(config_path(config), before, read_regular)
+}
+
+/// Adds the plugin and secret files to a snapshot.
+pub(super) fn with_referenced(
+    files: WatchedFiles,
+    settings: &Settings,
+    before: &WatchedFiles,
+) -> WatchedFiles {
     let secrets = settings
         .reloadable_secrets()
         .filter_map(|secret| Some(secret.path()?.to_owned()));
     let plugins = plugin_files(&settings.plugin_directory.path);
-    WatchedFiles::default()
+    files
         .with(plugins, before, |path| file::read(path).ok())
-        .with(
-            config_path(config).into_iter().chain(secrets),
-            before,
-            read_regular,
-        )
+        .with(secrets, before, read_regular)
 }
 
 fn is_plugin(path: &Path) -> bool {
