@@ -9,6 +9,7 @@ mod payloads;
 mod plugins;
 mod secrets;
 mod signatures;
+mod trials;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -28,6 +29,7 @@ use crate::tenants::{
     ReadySource, SenderRules, Source, SourcePolicy, TenantQuota, Tenants, UnavailableSource,
 };
 use secrets::SourceSecrets;
+use trials::PassedTrials;
 
 pub use plugins::PluginCatalog;
 
@@ -60,9 +62,16 @@ impl LoadedConfig {
     ) -> (Vec<Source>, Problems) {
         let mut problems = self.problems.none();
         let mut quotas = BTreeMap::new();
+        let mut trials = PassedTrials::default();
         let mut build = |settings: &SourceSettings| {
-            let (state, policy, found) =
-                prepare(settings, &self.settings, plugins, environment, about);
+            let (state, policy, found) = prepare(
+                settings,
+                &self.settings,
+                plugins,
+                environment,
+                about,
+                &mut trials,
+            );
             problems.add_all(found);
             let metrics = about.telemetry.source(&settings.tenant, &settings.name);
             let (tenant, name) = (settings.tenant.clone(), settings.name.clone());
@@ -103,6 +112,7 @@ fn prepare(
     plugins: &impl PluginCatalog,
     environment: &impl Environment,
     about: &SourceContext<'_>,
+    trials: &mut PassedTrials,
 ) -> PreparedSource {
     let path = source.path();
     let Some(plugin) = plugins.plugin(&source.plugin) else {
@@ -140,8 +150,8 @@ fn prepare(
         options,
         about,
     );
-    let found =
-        options::try_out(source, &ready, &path).map(|found| options::merged(found, &mut problems));
+    let found = options::try_out(source, &ready, &path, trials)
+        .map(|found| options::merged(found, &mut problems));
     let state = match &found {
         Some(error) if error.severity == Severity::Error => Err(unavailable([error])),
         _ => Ok(ready),

@@ -6,6 +6,7 @@ mod document;
 mod routes;
 mod secrets;
 mod sources;
+mod trials;
 
 use std::collections::HashMap;
 use std::io;

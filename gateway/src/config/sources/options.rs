@@ -9,6 +9,7 @@ use hookgate_plugin_host::grammar::Grammar;
 use hookgate_plugin_host::{Manifest, TrialResult};
 
 use super::missing;
+use super::trials::PassedTrials;
 use crate::config::problem::{KeyPath, Problem, Severity, nearest};
 use crate::config::settings::SourceSettings;
 use crate::tenants::{NoEventId, ReadySource, RepeatPolicy, SourcePolicy};
@@ -95,13 +96,14 @@ pub(super) fn try_out(
     source: &SourceSettings,
     ready: &ReadySource,
     path: &KeyPath,
+    trials: &mut PassedTrials,
 ) -> Option<Problem> {
     if has_unapproved_key_set(source, ready) {
         let what = "keys may not be fetched from this URL";
         let hint = "the URL must be allowed by both the source's `key_hosts` and those of the plugin or preset";
         return Some(Problem::error(path.then("options").then("jwks"), what).hint(hint));
     }
-    match ready.plugin.try_out(&ready.setup) {
+    match trials.run(source, ready) {
         TrialResult::Fits | TrialResult::Unknown => None,
         TrialResult::Misconfigured(what) => {
             Some(misconfigured(&what, ready.plugin.manifest(), path))
