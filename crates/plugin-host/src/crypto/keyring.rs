@@ -1,7 +1,5 @@
 //! The keys of one source, by name.
 
-use std::collections::BTreeMap;
-
 use super::key::Key;
 use super::mac::verify_token;
 use super::public::PublicKey;
@@ -10,44 +8,77 @@ use super::public::PublicKey;
 /// rotation. Secrets and public keys are stored separately, so a lookup of one kind never returns the other.
 #[derive(Debug, Default)]
 pub struct Keyring {
-    secrets: BTreeMap<String, Vec<Key>>,
-    public: BTreeMap<String, Vec<PublicKey>>,
+    secrets: KeysByName<Key>,
+    public: KeysByName<PublicKey>,
+}
+
+/// A list without spare capacity. Most sources have one name with one value, for which a map would need a kilobyte.
+#[derive(Debug)]
+struct KeysByName<K>(Vec<(String, Vec<K>)>);
+
+impl<K> Default for KeysByName<K> {
+    fn default() -> Self {
+        Self(Vec::new())
+    }
+}
+
+impl<K> KeysByName<K> {
+    fn declare(&mut self, name: &str) -> &mut Vec<K> {
+        let known = self.0.iter().position(|(known, _)| known == name);
+        let index = known.unwrap_or_else(|| {
+            self.0.reserve_exact(1);
+            self.0.push((name.to_owned(), Vec::new()));
+            self.0.len() - 1
+        });
+        &mut self.0[index].1
+    }
+
+    fn add(&mut self, name: &str, key: K) {
+        let keys = self.declare(name);
+        keys.reserve_exact(1);
+        keys.push(key);
+    }
+
+    fn get(&self, name: &str) -> Option<&[K]> {
+        let (_, keys) = self.0.iter().find(|(known, _)| known == name)?;
+        Some(keys)
+    }
 }
 
 impl Keyring {
     /// Registers the name of a secret, even if the secret has no value.
     pub fn declare(&mut self, name: &str) {
-        self.secrets.entry(name.to_owned()).or_default();
+        self.secrets.declare(name);
     }
 
     /// Registers the name of a public key, even if the key has no value.
     pub fn declare_public(&mut self, name: &str) {
-        self.public.entry(name.to_owned()).or_default();
+        self.public.declare(name);
     }
 
     /// Adds an active value to the secret `name`.
     pub fn add(&mut self, name: &str, key: Key) {
-        self.secrets.entry(name.to_owned()).or_default().push(key);
+        self.secrets.add(name, key);
     }
 
     /// Adds an active public key.
     pub fn add_public(&mut self, name: &str, key: PublicKey) {
-        self.public.entry(name.to_owned()).or_default().push(key);
+        self.public.add(name, key);
     }
 
     /// Returns the active values of a secret, or `None` if no secret has this name.
     pub fn get(&self, name: &str) -> Option<&[Key]> {
-        self.secrets.get(name).map(Vec::as_slice)
+        self.secrets.get(name)
     }
 
     /// Returns whether `value` equals an active value of any secret.
     pub fn has_secret(&self, value: &[u8]) -> bool {
-        let mut all = self.secrets.values();
-        all.any(|keys| verify_token(keys, value).is_some())
+        let mut all = self.secrets.0.iter();
+        all.any(|(_, keys)| verify_token(keys, value).is_some())
     }
 
     /// Returns the active values of a public key, or `None` if no public key has this name.
     pub fn public(&self, name: &str) -> Option<&[PublicKey]> {
-        self.public.get(name).map(Vec::as_slice)
+        self.public.get(name)
     }
 }
