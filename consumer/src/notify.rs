@@ -5,6 +5,8 @@
 
 pub(crate) mod notification;
 pub(crate) mod store;
+#[cfg(test)]
+mod tests;
 
 use std::collections::{HashMap, VecDeque};
 use std::time::Duration;

@@ -19,6 +19,7 @@ pub mod command;
 pub mod dynamodb;
 mod error;
 pub mod file;
+pub(crate) mod items;
 pub(crate) mod kept;
 pub mod postgres;
 pub(crate) mod view;

@@ -20,6 +20,8 @@ mod reload;
 mod replay;
 mod sequence;
 pub(crate) mod tenants;
+#[cfg(test)]
+pub(crate) mod testing;
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -109,6 +111,7 @@ pub(crate) struct Processor<D, P> {
     pub backlog: Option<Arc<BacklogRuntime>>,
     /// `None` without a payload store.
     pub large: Option<large::LargeBodies>,
+    pub sent_batches: items::SentBatches,
     pub telemetry: Arc<Telemetry>,
     /// Cancelled to start shutdown. It interrupts waiting, but not attempts in progress.
     pub stop: CancellationToken,
@@ -129,6 +132,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
             backlog: BacklogRuntime::of(&*work.parking, limits),
             parking: work.parking,
             large: None,
+            sent_batches: items::SentBatches::default(),
             telemetry: work.telemetry,
             stop: work.stop,
         }

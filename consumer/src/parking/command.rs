@@ -230,9 +230,7 @@ impl Command {
     ) -> Result<(), ParkingError> {
         let (mut change, mut removals) = (Change::new(self, now), Removals::new(self, related));
         for row in rows {
-            if self.what == CommandKind::Skip
-                && (related.history.0.is_enabled() || related.kept.is_some())
-            {
+            if self.what == CommandKind::Skip {
                 let copies = parking.located_events(&row.key, None, 1).await?.into_iter();
                 removals.add(copies.filter(|(_, parked)| parked.event.sequence == row.sequence));
             }
@@ -255,7 +253,7 @@ impl Command {
         }
         if !change.steps.is_empty() {
             parking.change(&change).await?;
-            removals.record().await;
+            removals.record(parking.parking).await;
         }
         tracing::warn!(who = self.who, what = ?self.what, keys = rows.len(), "an operator changed the parked events");
         Ok(())
@@ -292,7 +290,7 @@ impl Command {
             removals.add(page);
             if change.audit.removed.len() >= EVENTS_PAGE {
                 parking.change(change).await?;
-                removals.record().await;
+                removals.record(parking.parking).await;
                 *change = Change::new(self, change.audit.at);
             }
         }

@@ -13,7 +13,7 @@ const PAGE_DELAY: Duration = Duration::from_millis(100);
 
 /// The parked keys of a store within a scope. A store without a backlog parks keys only for all destinations.
 pub(crate) struct ParkedView<'a, P> {
-    parking: &'a P,
+    pub(super) parking: &'a P,
     backlog: Option<BacklogHandle>,
     scope: ParkedScope<'a>,
 }

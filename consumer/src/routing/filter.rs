@@ -16,6 +16,9 @@ use crate::reshape::script::{Script, digest_of};
 /// No further filter of an event starts on the current thread after this time.
 const TIME_LIMIT: Duration = Duration::from_millis(10);
 
+/// The multiplier of the 64-bit FNV hash.
+const FNV_PRIME: u64 = 0x0100_0000_01b3;
+
 /// The destinations of an event's matching routes.
 #[derive(Default)]
 pub(crate) struct FilterResult<'a> {
@@ -73,6 +76,33 @@ impl<D: Deliver> Routing<D> {
         digest_of(&self.filters(event, destination))
     }
 
+    /// Returns a number that changes when an event's destinations other than `destination`, or their filters, do.
+    fn others_digest(&self, event: &Received<'_>, destination: &str) -> u64 {
+        let names = self.route(event).unwrap_or_default();
+        let digests = names
+            .into_iter()
+            .filter(|name| *name != destination)
+            .map(|name| {
+                name.bytes()
+                    .fold(self.filters_digest(event, name), |digest, byte| {
+                        (digest ^ u64::from(byte)).wrapping_mul(FNV_PRIME)
+                    })
+            });
+        digests.fold(0, u64::wrapping_add)
+    }
+
+    /// Returns whether a late verdict on an entry agrees with the verdicts at the other destinations. They all follow the old
+    /// configuration if the entry's own filters are unchanged, and the new one if nothing else has changed.
+    pub fn is_consistent(
+        &self,
+        route: &EntryRoute,
+        event: &Received<'_>,
+        destination: &str,
+    ) -> bool {
+        route.pending_filters == Some(self.filters_digest(event, destination))
+            || route.other_filters == Some(self.others_digest(event, destination))
+    }
+
     /// Completes the route of a new entry. An undecided destination may never get the event, so no entry may rely on it.
     pub fn note_undecided(
         &self,
@@ -84,9 +114,11 @@ impl<D: Deliver> Routing<D> {
         route
             .others
             .retain(|other| !undecided.contains(&other.as_str()));
-        route.pending_filters = undecided
-            .contains(&destination)
-            .then(|| self.filters_digest(event, destination));
+        route.has_passed = !undecided.contains(&destination);
+        if !route.has_passed {
+            route.pending_filters = Some(self.filters_digest(event, destination));
+            route.other_filters = Some(self.others_digest(event, destination));
+        }
     }
 
     /// Routes an event, and applies the filters that can be decided at once. Returns `None` if no route matches.

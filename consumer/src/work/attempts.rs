@@ -72,8 +72,8 @@ pub(super) struct Selection<'a> {
     /// The failures that the backlog has stored for the event.
     pub history: Option<&'a FailureHistory>,
     pub cache: &'a InputCache,
-    /// The digest of the destination's filters, if the event has passed them.
-    pub passed: Option<u64>,
+    /// Whether the event has passed the destination's filters. That is final, even if they change.
+    pub has_passed: bool,
 }
 
 /// The reason why a series of attempts ended without a delivery.
@@ -99,7 +99,8 @@ struct AttemptSeries<'a, D, P> {
     cache: &'a InputCache,
     /// The filters that could not be decided at once.
     filters: Vec<Script>,
-    filters_digest: u64,
+    /// `None` if a change of the filters no longer affects the event.
+    filters_digest: Option<u64>,
     /// The time of the first attempt, in milliseconds since the Unix epoch.
     first_at: u64,
     /// The error of the latest attempt before this series, or nothing.
@@ -148,7 +149,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
                 version,
                 history,
                 cache,
-                passed,
+                has_passed,
             },
             active,
         ): (Selection<'_>, &ActiveDestination<D>),
@@ -156,13 +157,13 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         origin: Origin,
         hold: &impl WorkLease,
     ) -> Result<(), SeriesEnd> {
-        let mut filters = self.routing.load().filters(event, name);
-        let (filters_digest, small) = (
-            digest_of(&filters),
-            message.object().is_none().then_some(cache),
-        );
-        let has_passed = (passed == Some(filters_digest)).then_some(true);
-        match has_passed.or_else(|| decide(&filters, event, small, std::time::Instant::now())) {
+        let mut filters = match has_passed {
+            true => Vec::new(),
+            false => self.routing.load().filters(event, name),
+        };
+        let filters_digest = (!has_passed).then(|| digest_of(&filters));
+        let small = message.object().is_none().then_some(cache);
+        match decide(&filters, event, small, std::time::Instant::now()) {
             Some(true) => filters.clear(),
             Some(false) => return Err(SeriesEnd::Undelivered(Undelivered::Filtered)),
             None => {}
@@ -358,8 +359,9 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
         {
             return Some(SeriesEnd::Undelivered(Undelivered::Deselected));
         }
-        let has_other_filters =
-            routing.filters_digest(self.event, self.name) != self.filters_digest;
+        let has_other_filters = self
+            .filters_digest
+            .is_some_and(|digest| digest != routing.filters_digest(self.event, self.name));
         (has_other_filters || !std::ptr::eq(self.active, Arc::as_ptr(current)))
             .then_some(SeriesEnd::Replaced)
     }

@@ -76,23 +76,20 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
                 return Ok(DeliveryResult::Dead(unattempted(NO_ROUTE.into()), done));
             };
             while let Some(name) = pending.pop() {
-                match self
-                    .attempts(
-                        Selection {
-                            name: &name,
-                            message: &whole,
-                            version,
-                            history: None,
-                            cache: &cache,
-                            passed: None,
-                        },
-                        &received,
-                        origin,
-                        hold,
-                    )
-                    .await
-                {
+                let selection = Selection {
+                    name: &name,
+                    message: &whole,
+                    version,
+                    history: None,
+                    cache: &cache,
+                    has_passed: false,
+                };
+                match self.attempts(selection, &received, origin, hold).await {
                     Ok(()) => failpoint::here(failpoint::AFTER_EFFECT),
+                    // A destination that has already excluded the event may select it now.
+                    Err(Undelivered::Filtered) if self.routing.load().version != version => {
+                        continue 'routing;
+                    }
                     Err(Undelivered::Filtered) => {
                         self.telemetry.filtered(&received, &[&name]);
                         is_filtered = true;
@@ -109,7 +106,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
                         return Ok(DeliveryResult::Dead(failed, done));
                     }
                 }
-                done.push(name);
+                done.push(name.clone());
                 // Skip the progress record for the last destination, because the message is acknowledged next.
                 if let Some(next) = pending.last() {
                     // Otherwise the event would count as delivered while that destination's circuit is open.
@@ -125,6 +122,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
                     .await?;
                     is_noted = true;
                     failpoint::here(failpoint::AFTER_PROGRESS);
+                    self.finish_items(event, &name).await;
                 }
             }
             return Ok(DeliveryResult::Done {

@@ -1,7 +1,11 @@
 //! Sends the items of a reshaped event in order, within one attempt.
 //!
-//! After each item, a digest of the items sent so far is stored as a progress record under a key of its own.
-//! If a later attempt produces other items, it starts again with the first.
+//! After each item but the last, a digest of the items sent so far is stored as a progress record under a key of its own.
+//! If a later attempt produces other items, it starts again with the first. The record is deleted only after the event's
+//! delivery has been recorded, so a crash repeats one item at most.
+
+use std::collections::HashSet;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use data_encoding::BASE64;
 use hookgate_message::Received;
@@ -9,7 +13,9 @@ use ring::digest::{Context, SHA256};
 
 use super::{Processor, WorkLease};
 use crate::destination::Deliver;
+use crate::event::Event;
 use crate::outcome::{Counting, FailedAttempt, ResponseCapture};
+use crate::parking::items::{log_deletion, progress_key};
 use crate::parking::{Parking, ParkingError};
 use crate::reshape::Items;
 use crate::reshape::input::InputCache;
@@ -24,6 +30,24 @@ pub(crate) struct ItemBatch<'a, D> {
     pub cache: &'a InputCache,
     /// The id of the replay job, which has its own progress.
     pub replay: Option<u64>,
+}
+
+/// The keys of the progress records whose last item has been sent. Knowing them saves other events a call to the store.
+#[derive(Default)]
+pub(crate) struct SentBatches(Mutex<HashSet<String>>);
+
+impl SentBatches {
+    fn lock(&self) -> MutexGuard<'_, HashSet<String>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn take(&self, destination: &str, event: &Event) -> Option<String> {
+        let mut keys = self.lock();
+        if keys.is_empty() {
+            return None;
+        }
+        keys.take(&progress_key(None, destination, event.known_by()))
+    }
 }
 
 /// Returns the digest of each item together with the items before it. A single item needs none.
@@ -64,8 +88,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
             active.declaration.reshaper.as_ref()?,
             digests(items),
         );
-        let key = (!digests.is_empty())
-            .then(|| format!("items:{}:{name}:{}", replay.unwrap_or(0), event.effect()));
+        let key = (!digests.is_empty()).then(|| progress_key(replay, name, &event.effect()));
         let (mut first, mut is_restarted) = (0, false);
         if let Some(key) = &key {
             let stored = Box::pin(self.insist(event.group, hold, || self.parking.done(key)))
@@ -104,18 +127,29 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
                 }
                 return Some(Err(items.locate(failed, index)));
             }
-            if let Some(key) = &key {
-                let progress = if index + 1 < items.len() {
-                    &digests[index..=index]
-                } else {
-                    &[]
-                };
-                Box::pin(self.insist(event.group, hold, || self.store_items(key, progress)))
-                    .await
-                    .ok()?;
+            if let Some(key) = key.as_ref().filter(|_| index + 1 < items.len()) {
+                let store = || self.store_items(key, &digests[index..=index]);
+                Box::pin(self.insist(event.group, hold, store)).await.ok()?;
             }
         }
+        match key {
+            // A replay job records its outcomes later, in the history.
+            Some(key) if replay.is_some() => self.delete_items(&key).await,
+            Some(key) => _ = self.sent_batches.lock().insert(key),
+            None => {}
+        }
         Some(Ok(()))
+    }
+
+    /// Deletes the progress of a batch that has been sent to a destination. The event's delivery there must have been recorded.
+    pub(super) async fn finish_items(&self, event: &Event, destination: &str) {
+        if let Some(key) = self.sent_batches.take(destination, event) {
+            self.delete_items(&key).await;
+        }
+    }
+
+    async fn delete_items(&self, key: &str) {
+        log_deletion(Box::pin(self.store_items(key, &[])).await);
     }
 
     /// Returns whether a destination is unchanged, and its tenant is neither paused nor deleted.
@@ -138,3 +172,6 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -211,7 +211,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
     pub(crate) async fn note(&self, event: &Event, ended: WorkOutcome, is_deleted: bool) {
         let (parking, known_by) = (&self.parking, event.known_by());
         let batched = self.backlog.as_ref().filter(|_| self.is_backlog_enabled());
-        let noted = match (ended, batched) {
+        let noted = match (&ended, batched) {
             (WorkOutcome::Parked, _) if is_deleted => {
                 let acknowledged = parking.acknowledged(&self.placed(event)).await;
                 match event.receives {
@@ -221,7 +221,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
                 }
             }
             (WorkOutcome::Done { at, .. }, _) if !is_deleted => {
-                parking.progress(known_by, &at).await
+                parking.progress(known_by, at).await
             }
             (WorkOutcome::Done { is_noted: true, .. }, Some(runtime)) => {
                 runtime.backlog.progress(known_by, &[]).await
@@ -229,6 +229,13 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
             (WorkOutcome::Done { is_noted: true, .. }, None) => parking.forget(known_by).await,
             (WorkOutcome::Parked | WorkOutcome::Done { .. }, _) => Ok(()),
         };
+        if let WorkOutcome::Done { at, .. } = &ended
+            && (is_deleted || noted.is_ok())
+        {
+            for name in at {
+                self.finish_items(event, name).await;
+            }
+        }
         if let Err(error) = noted
             && let Some(line) = self.telemetry.parking_line("progress")
         {

@@ -95,6 +95,9 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         let is_unparked = self.insist(event.group(), hold, finish).await?;
         failpoint::here(failpoint::AFTER_FINISH);
         self.delete_kept(event, None).await;
+        for name in at {
+            self.finish_items(event, name).await;
+        }
         Ok(!is_unparked)
     }
 

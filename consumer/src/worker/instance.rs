@@ -58,6 +58,7 @@ impl<D: Deliver> WorkerInstance<D> {
                 LargeBodies::new(store, parking.backlog_store(), plan.limits.max_bytes)
             }),
             backlog: BacklogRuntime::of(&parking, &plan.limits),
+            sent_batches: crate::work::items::SentBatches::default(),
             parking: Arc::new(parking),
             routing: ArcSwap::from_pointee(plan.routing),
             reloaded: Notify::new(),

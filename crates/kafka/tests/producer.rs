@@ -99,6 +99,21 @@ async fn new_leaders_closed_connections_and_throttling_cause_no_failure_or_copy(
     );
 }
 
+/// Two clusters stand for two brokers that disagree.
+#[tokio::test]
+async fn a_broker_with_old_metadata_is_not_asked_twice_in_a_row() {
+    let (stale, current) = (Kafka::start().unwrap(), Kafka::start().unwrap());
+    stale.control("topic-error 3").unwrap();
+    let producer = Producer::new(ProducerSettings {
+        brokers: [&stale, &current]
+            .map(|kafka| kafka.broker().parse().unwrap())
+            .into(),
+        ..settings(&current)
+    });
+    assert_unavailable(producer.check().await, "create the topic");
+    producer.check().await.unwrap();
+}
+
 #[tokio::test]
 async fn only_the_record_at_fault_is_rejected() {
     let kafka = Kafka::start().unwrap();

@@ -37,6 +37,12 @@ impl SourceCounts {
         }
         rejected - self.rejected >= REJECTIONS
     }
+
+    fn is_report_due(&self, is_rejecting: bool) -> bool {
+        self.is_reported != Some(is_rejecting)
+            && (is_rejecting || self.genuine > 0)
+            && self.retry_at.is_none_or(|at| at <= Instant::now())
+    }
 }
 
 /// Reports to the parking store of the worker in this process, or else to `remote`. Never returns.
@@ -68,10 +74,7 @@ pub(super) async fn watch(
                 count(OutcomeLabel::Accepted) + count(OutcomeLabel::Duplicate),
                 count(OutcomeLabel::Rejected),
             );
-            if counts.is_reported != Some(is_rejecting)
-                && (is_rejecting || counts.genuine > 0)
-                && counts.retry_at.is_none_or(|at| at <= Instant::now())
-            {
+            if counts.is_report_due(is_rejecting) {
                 let reported = store
                     .report_source(key.0.as_str(), key.1.as_str(), is_rejecting)
                     .await;
@@ -100,6 +103,13 @@ pub(super) async fn watch(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn after_a_restart_only_a_genuine_delivery_ends_an_incident() {
+        let mut counts = SourceCounts::default();
+        assert!(!counts.observe(0, 1) && !counts.is_report_due(false));
+        assert!(!counts.observe(1, 1) && counts.is_report_due(false));
+    }
 
     #[test]
     fn rejections_beside_genuine_deliveries_are_no_incident() {

@@ -342,7 +342,7 @@ impl KeyBacklog {
         record.events += 1;
         record.last = record.last.max(position.to_owned());
         record.largest = record.largest.max(size);
-        let previous = std::mem::replace(&mut record.route, new.entry.route.clone());
+        let previous = std::mem::replace(&mut record.route, new.entry.route.without_filters());
         let routes = &mut record.earlier_routes;
         if !is_new
             && previous != record.route

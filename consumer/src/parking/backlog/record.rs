@@ -97,9 +97,28 @@ pub(crate) struct EntryRoute {
     pub kind: String,
     /// The other destinations, each of which has received the event or has an entry of its own.
     pub others: Vec<String>,
+    /// Whether the event has passed the destination's filters, which then do not run again. It is false if they had yet to run,
+    /// if the entry waits here on behalf of other destinations, and in the entries of earlier releases.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_passed: bool,
     /// The digest of the destination's filters, if they had yet to run when the entry was added.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pending_filters: Option<u64>,
+    /// With `pending_filters`, the digest of the event's other destinations and their filters.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub other_filters: Option<u64>,
+}
+
+impl EntryRoute {
+    /// Returns the route as a key's record keeps it. The record has room for few routes, and does not need the filters.
+    pub fn without_filters(&self) -> Self {
+        Self {
+            has_passed: false,
+            pending_filters: None,
+            other_filters: None,
+            ..self.clone()
+        }
+    }
 }
 
 /// States that a change of the routes has kept events from a destination, although their [`EntryRoute::others`] name it.

@@ -1,4 +1,5 @@
-//! Records in the history that an operator has removed parked events, and deletes the bodies of large ones.
+//! Records in the history that an operator has removed parked events, and deletes their large bodies and the progress of their
+//! items.
 
 use std::sync::Arc;
 
@@ -7,8 +8,9 @@ use hookgate_history::StepKind;
 use super::Command;
 use crate::event::Event;
 use crate::history::WorkerHistory;
-use crate::parking::ParkedEvent;
+use crate::parking::items::forget_items;
 use crate::parking::kept::KeptBodies;
+use crate::parking::{ParkedEvent, Parking};
 
 /// The stores other than the parking store that a removal changes.
 #[derive(Default)]
@@ -23,6 +25,8 @@ pub(super) struct Removals<'a> {
     related: &'a RelatedStores,
     reason: String,
     events: Vec<(String, Event)>,
+    /// The destination and the idempotency key of each event that has failed, possibly within a batch.
+    failed: Vec<(String, String)>,
 }
 
 impl<'a> Removals<'a> {
@@ -32,24 +36,31 @@ impl<'a> Removals<'a> {
             related,
             reason: format!("removed by {}{separator}{}", command.who, command.reason),
             events: Vec::new(),
+            failed: Vec::new(),
         }
     }
 
     pub fn add(&mut self, located: impl IntoIterator<Item = (Option<String>, ParkedEvent)>) {
-        self.events
-            .extend(located.into_iter().map(|(destination, parked)| {
-                (
-                    destination.unwrap_or_default(),
-                    Event {
-                        body: String::new(),
-                        ..parked.event
-                    },
-                )
-            }));
+        for (
+            destination,
+            ParkedEvent {
+                mut event, failed, ..
+            },
+        ) in located
+        {
+            if let Some(failed) = failed {
+                self.failed.push((
+                    destination.clone().unwrap_or(failed.destination),
+                    event.known_by().to_owned(),
+                ));
+            }
+            event.body = String::new();
+            self.events.push((destination.unwrap_or_default(), event));
+        }
     }
 
     /// Records the events, after their change has been applied.
-    pub async fn record(&mut self) {
+    pub async fn record(&mut self, parking: &impl Parking) {
         for (destination, event) in self.events.drain(..) {
             self.related
                 .history
@@ -60,5 +71,8 @@ impl<'a> Removals<'a> {
             }
         }
         self.related.history.flush().await;
+        for (destination, effect) in self.failed.drain(..) {
+            Box::pin(forget_items(parking, &destination, &effect)).await;
+        }
     }
 }

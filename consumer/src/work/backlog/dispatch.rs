@@ -245,7 +245,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             source: received.source.to_owned(),
             kind: received.kind.to_owned(),
             others,
-            pending_filters: None,
+            ..EntryRoute::default()
         };
         let failed = match &reason {
             AddReason::Failed(failed) => Some(failed.clone()),
@@ -355,8 +355,7 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
         lease: Arc<MovableLease<H>>,
     ) -> BoxFuture<'static, AttemptResult> {
         let (work, message) = (Arc::clone(&self.worker.work), Arc::clone(self.message));
-        let passed = (!self.undecided.contains(&name))
-            .then(|| self.routing.filters_digest(self.received, name));
+        let has_passed = !self.undecided.contains(&name);
         let (name, version) = (name.to_owned(), self.routing.version);
         Box::pin(async move {
             let received = Received::read_unresolved(&message.0);
@@ -366,7 +365,7 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
                 name: &name,
                 message: &message.0,
                 cache: &message.1,
-                passed,
+                has_passed,
                 version,
                 history: None,
             };
@@ -417,6 +416,7 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
             Box::pin(work.insist(self.event.group(), &**self.hold, write)).await?;
             progress.is_noted = true;
             failpoint::here(failpoint::AFTER_PROGRESS);
+            work.finish_items(self.event, name).await;
         }
         Ok(())
     }
@@ -437,6 +437,8 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
             target.destination,
             self.undecided,
         );
+        // The routes may select this destination again, and the event has not passed its filters.
+        new.entry.route.has_passed &= self.selected.contains(&target.destination);
         new
     }
 

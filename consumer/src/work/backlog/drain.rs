@@ -16,6 +16,7 @@ use crate::destination::Deliver;
 use crate::failpoint;
 use crate::parking::backlog::key::{KeyBacklog, Release};
 use crate::parking::backlog::record::{BacklogId, BacklogState, KeyRecord, PlacedEntry};
+use crate::parking::items::forget_items;
 use crate::parking::{FailureRecord, Parking, ParkingError};
 use crate::reshape::input::InputCache;
 use crate::routing::tenant::{TenantMode, held_backlog};
@@ -221,11 +222,11 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         let Some(selected) = routing.route(&received) else {
             return park(unattempted(NO_ROUTE.into())).await;
         };
-        let leave = |is_filtered| {
-            Box::pin(self.leave(record, entry, (&message, &received), is_filtered, lease))
+        let leave = |excluded_by| {
+            Box::pin(self.leave(record, entry, (&message, &received), excluded_by, lease))
         };
         let Some(active) = active.filter(|_| selected.contains(&name)) else {
-            return leave(false).await;
+            return leave(None).await;
         };
         // Taking the lease before the destination's turn keeps the destination busy during the write. It is postponed if
         // the wait may be long, or must not count as an interrupted attempt.
@@ -238,8 +239,9 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             version: routing.version,
             history,
             cache: &InputCache::default(),
-            passed: None,
+            has_passed: entry.entry.route.has_passed,
         };
+        let filters = (!selection.has_passed).then(|| routing.filters_digest(&received, name));
         let origin = match reason {
             DrainReason::Due(_) if is_eager && !lease.lasts().await => {
                 return Ok(EntryResult::Kept(Release::Unchanged));
@@ -255,7 +257,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         match Box::pin(self.work.attempts(selection, &received, origin, lease)).await {
             // The event may have expired while it was waiting without the lease.
             Err(Undelivered::Failed(failed)) => park(failed).await,
-            Err(Undelivered::Filtered) => leave(true).await,
+            Err(Undelivered::Filtered) => leave(filters).await,
             result => Ok(result.into()),
         }
     }
@@ -292,6 +294,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         let earlier = key
             .record()
             .and_then(|record| record.failure_at(&entry.position));
+        let has_failed = earlier.is_some();
         let release = match result {
             EntryResult::Kept(Release::Parked(failed)) if is_retry => {
                 let earlier = earlier
@@ -321,6 +324,8 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             )),
         }
         let is_delivered = matches!(result, EntryResult::Delivered);
+        // A worker that has lost the lease must not delete the progress of the entry's new owner.
+        let may_be_partial = (has_failed || !is_delivered) && key.is_leased();
         let next = loop {
             let stored = match &release {
                 Some(release) => key.release(&entry.position, release).await.map(|()| None),
@@ -341,8 +346,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         self.work.parking_succeeded();
         let event = &entry.entry.event;
         if release.is_none() {
-            self.work
-                .delete_kept(event, Some((&key.id().destination, &entry.position)))
+            self.clean_up(&key.id().destination, entry, may_be_partial)
                 .await;
         }
         match (result, &release) {
@@ -362,6 +366,16 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             _ => {}
         }
         Ok(next)
+    }
+
+    /// Deletes the data that belongs to a removed entry. `may_be_partial` says that an attempt may have ended within a batch.
+    async fn clean_up(&self, name: &str, entry: &PlacedEntry, may_be_partial: bool) {
+        let (work, event) = (&self.work, &entry.entry.event);
+        work.delete_kept(event, Some((name, &entry.position))).await;
+        work.finish_items(event, name).await;
+        if may_be_partial {
+            Box::pin(forget_items(&*work.parking, name, event.known_by())).await;
+        }
     }
 
     /// Takes over an attempt that has outlasted its message, and stores its result. `key` is leased.

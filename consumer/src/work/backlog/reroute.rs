@@ -36,6 +36,10 @@ const RETURN_DELAY: Duration = Duration::from_mins(1);
 /// gone, because a crash can leave its progress record behind.
 const DISPATCH_GRACE: Duration = Duration::from_mins(2);
 
+/// The error of an undecided entry that can be neither removed nor moved safely.
+const FILTERS_CHANGED: &str = "the filters of several destinations changed while this event was waiting, and now send it elsewhere: \
+    `parked retry` moves it there, possibly after later events or for a second time, and `parked skip` drops it";
+
 /// Returns whether a reload has routed entries of `record` to `name` instead of the record's destination.
 fn is_rerouted_to<D: Deliver>(routing: &Routing<D>, record: &KeyRecord, name: &str) -> bool {
     record.routes().any(|route| {
@@ -81,39 +85,58 @@ fn wait_for(record: &KeyRecord, other: &KeyRecord) -> EntryResult {
     }
 }
 
+/// Returns whether an entry that its filters exclude would move to one of `selected`, and no operator has asked for that yet.
+/// Later events of its key have not waited for it there.
+fn needs_approval(record: &KeyRecord, entry: &PlacedEntry, selected: &[&str]) -> bool {
+    let route = &entry.entry.route;
+    let served = record.served(route);
+    let is_approved = record
+        .failure_at(&entry.position)
+        .is_some_and(|history| history.latest.error == FILTERS_CHANGED);
+    route.pending_filters.is_some()
+        && !is_approved
+        && selected.iter().any(|name| !served.contains(name))
+}
+
 impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
-    /// Routes an entry again, and moves it. `is_filtered` says that the filters of its own destination exclude it.
+    /// Routes an entry again, and moves it. `excluded_by` is the digest of its own destination's filters, if they exclude it.
     pub(super) async fn leave(
         &self,
         record: &KeyRecord,
         entry: &PlacedEntry,
         (message, received): (&Message, &Received<'_>),
-        is_filtered: bool,
+        excluded_by: Option<u64>,
         lease: &impl WorkLease,
     ) -> Result<EntryResult, ParkingError> {
         let (routing, name) = (self.work.routing.load_full(), &*record.id.destination);
         if !lease.lasts().await {
             return Ok(EntryResult::Kept(Release::Unchanged));
         }
-        // The filters ran late but have not changed, so the other destinations have been dealt with.
-        if is_filtered
-            && entry.entry.route.pending_filters == Some(routing.filters_digest(received, name))
-        {
+        // The verdict may be that of filters which have been replaced since.
+        if excluded_by.is_some_and(|digest| digest != routing.filters_digest(received, name)) {
+            return Ok(later(SHORT_WAIT));
+        }
+        let is_filtered = excluded_by.is_some();
+        if is_filtered && routing.is_consistent(&entry.entry.route, received, name) {
             self.work.telemetry.filtered(received, &[name]);
             return Ok(EntryResult::Filtered);
         }
-        let Some(FilterResult {
-            selected, excluded, ..
-        }) = self.filter_fully(&routing, message, received).await
-        else {
+        let Some(routed) = self.filter_fully(&routing, message, received).await else {
             return Ok(later(LONG_WAIT));
         };
+        let (selected, excluded) = (&routed.selected, &routed.excluded);
         // The routes have changed again.
         if selected.contains(&name) {
             return Ok(later(SHORT_WAIT));
         }
+        if is_filtered && needs_approval(record, entry, selected) {
+            let mut failed = unattempted(FILTERS_CHANGED.into());
+            failed.destination.clone_from(&record.id.destination);
+            return Ok(EntryResult::Kept(Release::Parked(failed)));
+        }
         let (result, telemetry) = (
-            self.reroute(record, entry, received, &selected).await?,
+            self.reroute(record, entry, received, &routing, &routed)
+                .await?,
             &self.work.telemetry,
         );
         match result {
@@ -124,7 +147,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             }
             _ => {
                 telemetry.history.rerouted(&entry.entry.event, name);
-                telemetry.filtered(received, &excluded);
+                telemetry.filtered(received, excluded);
             }
         }
         Ok(match result {
@@ -134,7 +157,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
     }
 
     /// Decides all filters, because an entry could otherwise move back and forth between destinations that both exclude it. A
-    /// destination whose filter fails stays selected, and parks the event. Returns `None` if the entry has to wait.
+    /// destination whose filter fails stays undecided, and parks the event. Returns `None` if the entry has to wait.
     async fn filter_fully<'a>(
         &self,
         routing: &'a Routing<D>,
@@ -159,26 +182,31 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         let event =
             Received::read(fetched.as_ref().map_or(message, |fetched| &fetched.message)).ok()?;
         for name in std::mem::take(&mut result.undecided) {
-            if any_passes(&routing.filters(&event, name), &event, &cache).await == Ok(false) {
-                result.selected.retain(|other| *other != name);
-                result.excluded.push(name);
+            match any_passes(&routing.filters(&event, name), &event, &cache).await {
+                Ok(true) => {}
+                Ok(false) => {
+                    result.selected.retain(|other| *other != name);
+                    result.excluded.push(name);
+                }
+                Err(_) => result.undecided.push(name),
             }
         }
         Some(result)
     }
 
-    /// Adds an entry to the backlogs of the destinations in `selected` that do not have the event yet. The caller holds
+    /// Adds an entry to the backlogs of the selected destinations that do not have the event yet. The caller holds
     /// the lease on `record`.
     async fn reroute(
         &self,
         record: &KeyRecord,
         entry: &PlacedEntry,
         received: &Received<'_>,
-        selected: &[&str],
+        routing: &Routing<D>,
+        routed: &FilterResult<'_>,
     ) -> Result<EntryResult, ParkingError> {
         let (backlog, stored) = (&self.runtime.backlog, &entry.entry);
         let age = Duration::from_millis(wall_ms().saturating_sub(stored.added_at));
-        let unreached = self.unreached(stored, selected).await?;
+        let unreached = self.unreached(stored, &routed.selected).await?;
         if age < DISPATCH_GRACE && !unreached.is_empty() {
             return Ok(later(LONG_WAIT));
         }
@@ -187,7 +215,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         let served = current.as_ref().unwrap_or(record).served(&stored.route);
         let mut before = served.clone();
         before.retain(|name| !unreached.contains(name));
-        let mut successors = selected.to_vec();
+        let mut successors = routed.selected.clone();
         successors.retain(|name| !before.contains(name));
         if let Some(other) = self.earlier_backlog(others, stored, &successors).await? {
             return Ok(wait_for(record, &other));
@@ -215,6 +243,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                 return Ok(later(LONG_WAIT));
             };
             let mut new = self.new_entry((&event, received), name, others, reason);
+            routing.note_undecided(&mut new.entry.route, received, name, &routed.undecided);
             new.entry.moved_from = Some(record.id.destination.clone());
             let mut key = backlog.key(BacklogId::new(&record.id.key, name), None);
             key.refresh().await?;

@@ -152,7 +152,7 @@ async fn a_replay_renders_the_original_and_is_filtered_unless_it_names_a_destina
 
 /// The filters of a large event run late, in its attempts.
 #[tokio::test]
-async fn large_events_arrive_once_and_follow_filters_that_change_while_they_wait() {
+async fn large_events_arrive_once_and_only_an_operator_moves_them_after_filters_change() {
     let (server, status) = switchable(200).await;
     let old = served_by(&server, &routed("old", "", "when = 'body.n == 1'"));
     let new = routed("new", "", "when = 'body.n == 2'");
@@ -172,36 +172,47 @@ async fn large_events_arrive_once_and_follow_filters_that_change_while_they_wait
     recorded(&site, "a4", "old", "filtered").await;
     assert_eq!(ids(&server.requests()), ["a1", "a3"]);
 
+    // A change of one destination's filter applies to its undecided events, and repeats nothing elsewhere.
+    site.run("destinations pause old").await;
+    send(&gateway, "a5", large(2)).await;
+    received(&site, "new", 3).await;
+    edit(&site, "body.n == 1", "1 == body.n");
+    reload(&gateway).await;
+    site.run("destinations resume old").await;
+    recorded(&site, "a5", "old", "filtered").await;
+
     status.store(503, Ordering::SeqCst);
-    send(&gateway, "a5", large(1)).await;
-    recorded(&site, "a5", "new", "filtered").await;
-    edit(&site, "body.n == 1", "body.n == 3");
+    send(&gateway, "a6", large(1)).await;
+    recorded(&site, "a6", "new", "filtered").await;
+    edit(&site, "1 == body.n", "body.n == 3");
     edit(&site, "body.n == 2", "body.n < 3");
     reload(&gateway).await;
-    assert_eq!(ids(&received(&site, "new", 3).await), ["a2", "a4", "a5"]);
+    parked(&site, "a6", "the filters of several").await;
+    assert_eq!(ids(&requests(&site, "new")), ["a2", "a4", "a5"]);
+    site.run("parked retry --all").await;
+    assert_eq!(ids(&received(&site, "new", 4).await)[3..], ["a6"]);
 }
 
 #[tokio::test]
-async fn a_filter_that_is_tightened_during_a_wait_applies_to_the_waiting_event() {
-    let down = MockServer::with_status(503).await.unwrap();
-    let app = served_by(
-        &down,
-        &routed(
-            "app",
-            "breaker_failures = 1\nbreaker_rest = '1h'",
-            "when = 'body.n > 0'",
-        ),
-    );
-    let site = Site::new(&[QUICK_RETRIES, HISTORY, &app]).await;
+async fn swapping_filters_neither_moves_waiting_events_nor_delays_new_ones() {
+    let old = routed("old", "", "when = 'body.n == 1'");
+    let new = routed("new", "", "when = 'body.n == 2'");
+    let site = Site::new(&[&old, &new]).await;
     let gateway = site.serve().await;
-    send(&gateway, "a1", json!({ "n": 1 })).await;
-    shows(
-        &gateway,
-        "hookgate_worker_backlog_events{destination=\"app\"}",
-        1,
-    )
-    .await;
-    edit(&site, "body.n > 0", "body.n > 1");
+    site.run("destinations pause old").await;
+    for (id, n) in [("a1", 1), ("a2", 1), ("a3", 2)] {
+        send(&gateway, id, json!({ "n": n })).await;
+    }
+    received(&site, "new", 1).await;
+
+    edit(&site, "body.n == 1", "body.n != 1");
+    edit(&site, "body.n == 2", "body.n != 2");
     reload(&gateway).await;
-    recorded(&site, "a1", "app", "filtered").await;
+    for (id, n) in [("a4", 2), ("a5", 1)] {
+        send(&gateway, id, json!({ "n": n })).await;
+    }
+    received(&site, "new", 2).await;
+    site.run("destinations resume old").await;
+    assert_eq!(ids(&received(&site, "old", 3).await), ["a1", "a2", "a4"]);
+    assert_eq!(ids(&requests(&site, "new")), ["a3", "a5"]);
 }

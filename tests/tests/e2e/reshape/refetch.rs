@@ -107,3 +107,19 @@ async fn a_missing_resource_is_retried_and_a_gone_or_large_one_parks_at_once() {
     send(&gateway, "present", json!({})).await;
     assert_eq!(ids(&received(&site, "app", 1).await), ["present"]);
 }
+
+#[tokio::test]
+async fn an_error_that_quotes_the_request_is_stored_without_its_credentials() {
+    let api = MockServer::start(|request| {
+        Some((
+            400,
+            format!("{} with {}", request.head.uri, request.header("x-key")),
+        ))
+    });
+    let api = api.await.unwrap();
+    let site = fetching_from(&api, "secret_headers.x-key = 'env:SECRET'").await;
+    edit(&site, "event.id }}", "event.id }}?key=0123456789abcdef");
+    let gateway = site.serve().await;
+    send(&gateway, "a1", json!({})).await;
+    parked(&site, "a1", "/a1?key=*** with ***").await;
+}

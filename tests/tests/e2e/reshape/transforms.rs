@@ -89,6 +89,28 @@ async fn split_resumes_at_the_failed_item_after_a_retry_a_kill_and_parking() {
 }
 
 #[tokio::test]
+async fn a_crash_after_the_last_item_repeats_only_that_item() {
+    let site = Site::new(&[QUICK_RETRIES, &routed("app", "transform = 'split'", "")]).await;
+    let mut gateway = site.serve_with("after-drain=return").await;
+    site.run("destinations pause app").await;
+    send(&gateway, "a1", json!([0, 1, 2])).await;
+    shows(
+        &gateway,
+        "hookgate_worker_backlog_events{destination=\"app\"}",
+        1,
+    )
+    .await;
+    // The gateway may be killed before it responds.
+    site.try_run("destinations resume app").await;
+    gateway.ended().await.unwrap();
+
+    let gateway = site.serve().await;
+    site.run("destinations resume app").await;
+    send(&gateway, "a2", json!([3])).await;
+    assert_eq!(bodies(&received(&site, "app", 5).await), [0, 1, 2, 2, 3]);
+}
+
+#[tokio::test]
 async fn each_item_has_its_own_attempts() {
     let count = AtomicU16::new(0);
     let server = MockServer::start(move |_| {

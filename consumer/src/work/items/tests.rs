@@ -1,0 +1,154 @@
+//! Tests how a batch is interrupted and resumed, and when its progress is deleted.
+
+use std::sync::Arc;
+
+use hookgate_template::Input;
+use hookgate_template::program::{Item, Program, ProgramError};
+use tokio_util::sync::CancellationToken;
+
+use super::*;
+use crate::event::sample;
+use crate::parking::FailureRecord;
+use crate::parking::command::{Command, CommandKind};
+use crate::reshape::Reshaper;
+use crate::reshape::script::Script;
+use crate::routing::Declaration;
+use crate::work::testing::{TestProcessor, processor, routing};
+use crate::work::{WorkOutcome, park};
+
+struct ThreeItems;
+
+impl Program for ThreeItems {
+    fn run(&self, _: &Input) -> Result<Vec<Item>, ProgramError> {
+        Ok(vec![Item::default(), Item::default(), Item::default()])
+    }
+
+    fn run_briefly(&self, input: &Input) -> Option<Vec<Item>> {
+        self.run(input).ok()
+    }
+}
+
+fn splitting() -> Declaration {
+    let transform = Some(Script {
+        program: Arc::new(ThreeItems),
+        ..Script::invalid_filter()
+    });
+    Declaration {
+        reshaper: Some(Box::new(Reshaper {
+            transform,
+            ..Reshaper::default()
+        })),
+        ..Declaration::default()
+    }
+}
+
+/// A lease that lasts while a function returns true.
+struct CheckedLease<F>(CancellationToken, F);
+
+impl<F: Fn() -> bool + Sync> WorkLease for CheckedLease<F> {
+    fn over(&self) -> &CancellationToken {
+        &self.0
+    }
+
+    async fn lasts(&self) -> bool {
+        (self.1)()
+    }
+}
+
+fn event() -> Event {
+    sample("a", "e", 1)
+}
+
+/// Makes one attempt, and returns the ids that it has sent. `lasts` is called as each item starts, with the number sent so far.
+async fn attempt(work: &TestProcessor, lasts: impl Fn(usize) -> bool + Sync) -> Vec<String> {
+    let (message, current) = (event().whole(), work.routing.load_full());
+    let (received, active) = (
+        Received::read(&message).unwrap(),
+        current.get("app").unwrap(),
+    );
+    let reshaper = active.declaration.reshaper.as_ref().unwrap();
+    let items = reshaper.transformed(&received, None).await.unwrap();
+    let (cache, mut response) = (InputCache::default(), ResponseCapture::default());
+    let batch = ItemBatch {
+        name: "app",
+        active: active.as_ref(),
+        items: &items,
+        cache: &cache,
+        replay: None,
+    };
+    let seen = &active.destination.call.0;
+    let lease = CheckedLease(CancellationToken::new(), || {
+        lasts(seen.lock().unwrap().len())
+    });
+    let result = Box::pin(work.send_items(batch, &received, &lease, &mut response)).await;
+    let sent = std::mem::take(&mut *seen.lock().unwrap());
+    assert_eq!(result.is_some(), sent.iter().any(|id| id == "e_2"));
+    sent
+}
+
+async fn has_progress(work: &TestProcessor) -> bool {
+    let key = progress_key(None, "app", event().known_by());
+    !work.parking.done(&key).await.unwrap().is_empty()
+}
+
+#[tokio::test]
+async fn a_pause_a_reload_or_a_lost_lease_interrupts_a_batch_after_the_current_item() {
+    for cause in ["pause", "reload", "lease"] {
+        let (work, _directory) = processor(splitting());
+        let before = work.routing.load_full();
+        let breaker = &before.get("app").unwrap().destination.breaker;
+        let interrupt = |sent: usize| {
+            match cause {
+                "pause" => breaker.pause(),
+                "reload" => work.routing.store(routing(splitting())),
+                _ => return sent == 0,
+            }
+            true
+        };
+        assert_eq!(attempt(&work, interrupt).await, ["e_0"], "{cause}");
+        breaker.resume();
+        assert_eq!(attempt(&work, |_| true).await, ["e_1", "e_2"], "{cause}");
+    }
+}
+
+#[tokio::test]
+async fn the_progress_of_a_batch_lasts_until_its_message_is_deleted() {
+    let (work, _directory) = processor(splitting());
+    assert_eq!(attempt(&work, |_| true).await, ["e_0", "e_1", "e_2"]);
+    assert_eq!(attempt(&work, |_| true).await, ["e_2"]);
+    let outcome = WorkOutcome::Done {
+        at: vec!["app".into()],
+        is_noted: false,
+    };
+    work.note(&event(), outcome, true).await;
+    assert!(!has_progress(&work).await);
+}
+
+#[tokio::test]
+async fn removing_a_half_sent_batch_deletes_its_progress() {
+    for what in [CommandKind::Skip, CommandKind::Drop] {
+        let (work, _directory) = processor(splitting());
+        attempt(&work, |sent| sent == 0).await;
+        let failed = FailureRecord {
+            destination: "app".into(),
+            error: "rejected".into(),
+            ..FailureRecord::default()
+        };
+        park(
+            &*work.parking,
+            &work.telemetry,
+            &event(),
+            failed,
+            Vec::new(),
+        )
+        .await
+        .unwrap();
+        assert!(has_progress(&work).await);
+        let command = Command {
+            what,
+            ..Command::default()
+        };
+        Box::pin(command.run(&*work.parking, 1)).await.unwrap();
+        assert!(!has_progress(&work).await, "{what:?}");
+    }
+}

@@ -1,0 +1,58 @@
+//! A processor without a queue, for unit tests.
+
+use std::sync::Mutex;
+
+use hookgate_message::Received;
+use tempfile::TempDir;
+
+use super::*;
+use crate::destination::Destination;
+use crate::outcome::Failure;
+use crate::parking::file::FileParking;
+use crate::routing::Declaration;
+
+/// Records the ids of the events that it receives.
+#[derive(Default)]
+pub(crate) struct Recorder(pub Mutex<Vec<String>>);
+
+impl Deliver for Recorder {
+    async fn deliver(&self, event: &Received<'_>) -> Result<(), Failure> {
+        self.0.lock().unwrap().push(event.id.to_owned());
+        Ok(())
+    }
+}
+
+pub(crate) type TestProcessor = Processor<Recorder, FileParking>;
+
+/// Returns a routing that sends all events to the destination `app`.
+pub(crate) fn routing(declaration: Declaration) -> Arc<Routing<Recorder>> {
+    let destination = Destination {
+        call: Recorder::default(),
+        breaker: Breaker::new(crate::breaker::Limits {
+            failures: 3,
+            rest: Duration::from_secs(5),
+        }),
+    };
+    Arc::new(Routing::new(
+        [("app".to_owned(), destination)].into(),
+        [("app".to_owned(), declaration)].into(),
+        RouteIndex::new(vec![Route::all_to("app")]),
+        Backoff::default(),
+    ))
+}
+
+/// Returns a processor with [`routing`], and the directory of its parking store.
+pub(crate) fn processor(declaration: Declaration) -> (Arc<TestProcessor>, TempDir) {
+    let directory = tempfile::tempdir().unwrap();
+    let work = Work {
+        destinations: Destinations::<Recorder>::new(),
+        routes: Vec::new(),
+        parking: Arc::new(FileParking::open(directory.path()).unwrap()),
+        backoff: Backoff::default(),
+        telemetry: Arc::default(),
+        stop: CancellationToken::new(),
+    };
+    let work = Processor::new(work, &Limits::default());
+    work.routing.store(routing(declaration));
+    (Arc::new(work), directory)
+}
