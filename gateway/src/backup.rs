@@ -1,6 +1,6 @@
 //! Copies the embedded stores for `hookgate backup`.
 //!
-//! A running process sends the rows of a snapshot as a [`stream`], from which the command builds new database files
+//! A running process sends the files or rows of a snapshot as a [`stream`], from which the command builds a copy
 //! ([`receive`]). The files of a store that no process has open are locked and copied as they are ([`stopped`]). Either
 //! way, the command checks each copy, and only then gives it its final name ([`target`]).
 //!
@@ -65,6 +65,10 @@ pub enum BackupError {
     History(hookgate_history::HistoryError),
     #[error("the control store could not be copied: {0}")]
     Control(hookgate_control::ControlError),
+    #[error(transparent)]
+    Data(#[from] crate::embedded::DatabaseOpenError),
+    #[error(transparent)]
+    Queue(#[from] crate::queue::QueueError),
     #[error("database error: {0}")]
     Database(#[from] redb::Error),
     #[error(transparent)]

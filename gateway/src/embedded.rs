@@ -1,6 +1,6 @@
 //! The embedded claim store and queue.
 //!
-//! One database file holds both claims and messages, so an event is accepted in a single durable transaction. The
+//! One database holds both claims and messages, so an event is accepted in a single durable transaction. The
 //! database can also be used as only a claim store or only a queue.
 //!
 //! A single writer thread commits all pending acceptances, settlements and sends as one batch (group commit). Claims
@@ -9,35 +9,37 @@
 //! therefore loses the claim. The queue then deduplicates a retry within its deduplication window, but a later retry
 //! produces a second message without the `possible-duplicate` flag.
 //!
-//! redb was chosen after a benchmark (32 clients, 2.5 KiB messages, fsync before each response, interleaved runs on 2
-//! cores). Relative to redb, fjall accepted 2.7 times as many events per second, and SQLite (WAL, FULL) and LMDB each
-//! 1.1 times as many. However, with a damaged log, fjall and SQLite opened without error and silently lost the last
-//! acknowledged events. LMDB has no checksums and allows a second process to open the file. With its integrity check
-//! enabled, redb reports damage when the file is opened, except in the last commit before a kill. That case is detected
-//! with the separate `SEQUENCE` file.
+//! The module `storage` has the files, `recovery` reads them at startup, and `index` tracks the queued messages in memory.
 
 mod batch;
 mod browse;
-mod compaction;
 mod consume;
+mod error;
 mod file;
+mod format1;
 mod index;
+mod lock;
+mod migration;
 mod processing;
+mod progress;
 mod record;
+mod recovery;
 mod redrive;
 mod reserve;
 mod retention;
+mod sequence;
 pub(crate) mod snapshot;
+mod storage;
 mod writer;
 
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
 use hookgate_process::clock::{Deadline, SharedClock, millis};
-use redb::Database;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::backend::{AcceptRequest, AcceptResult, AtomicAccept};
@@ -50,14 +52,17 @@ use crate::store::{
     Settlement, StoreError,
 };
 use consume::SharedQueues;
-use file::OpenDatabase;
+use file::DataDirectory;
 use processing::InFlightClaims;
-use record::{EncodedMessage, RecordError, encode_claim};
+use record::{RecordError, claim_key, decode_claim};
 use redrive::MoveTasks;
 use reserve::{DiskReserve, lacks_room};
-use writer::Writer;
+use storage::database::Database;
+use writer::{Writer, WriterContext};
 
-pub use file::{DatabaseOpenError, last_sequence, try_directory};
+pub use error::DatabaseOpenError;
+pub use file::{needs_migration, try_directory};
+pub use sequence::last_sequence;
 
 /// The capacity of the channel to the writer thread. When it is full, callers wait in their own tasks.
 const WAITING: usize = 1024;
@@ -68,9 +73,6 @@ pub const QUEUE_NAME: &str = "embedded";
 /// The shared database handle, which is empty while the database is closed. The writer closes the database after a
 /// failed commit and reopens it later.
 type SharedDatabase = Arc<ArcSwapOption<Database>>;
-
-/// A function that opens the database and checks its integrity.
-type Opener = Box<dyn Fn() -> Result<OpenDatabase, DatabaseOpenError> + Send>;
 
 /// The embedded claim store and queue.
 pub struct Embedded {
@@ -89,28 +91,29 @@ struct WriteRequest {
     result: oneshot::Sender<Result<WriteResult, StoreError>>,
 }
 
-/// An operation that the writer thread performs. Callers serialize their records beforehand, so that serialization runs
-/// in parallel instead of on the single writer thread.
+/// An operation that the writer thread performs.
 enum WriteOperation {
-    Accept(Box<(AcceptRequest, Vec<u8>, EncodedMessage)>),
-    Settle(Box<(Settlement, Vec<u8>)>),
+    Accept(Box<AcceptRequest>),
+    Settle(Box<Settlement>),
     Forget(String, ReopenRequest),
-    /// Enqueues a message with the given deduplication id, unless the lease has expired.
-    Send(String, EncodedMessage, Deadline),
+    /// Enqueues a message, unless the lease has expired.
+    Send(Message, Deadline),
     /// Reopens the database if it was closed after an error.
     Open,
     /// Performs an operation for a consumer.
     Consume(consume::ConsumeOperation),
-    /// Saves the retention clock and compacts the database, if either is due.
+    /// Saves the retention clock and frees disk space, if either is due.
     Tidy,
 }
 
 impl WriteOperation {
-    /// Returns an upper bound on the disk space that this operation's new message needs, or 0 if it adds no message.
+    /// Returns about how much disk space this operation's new message needs, or 0 if it adds no message.
     fn disk_space(&self) -> u64 {
+        /// A generous allowance for the attributes and the claim.
+        const OVERHEAD: u64 = 4 << 10;
         match self {
-            Self::Accept(accept) => accept.2.disk_space(),
-            Self::Send(_, message, _) => message.disk_space(),
+            Self::Accept(accept) => accept.message.body.len() as u64 + OVERHEAD,
+            Self::Send(message, _) => message.body.len() as u64 + OVERHEAD,
             Self::Settle(_) | Self::Forget(..) | Self::Open | Self::Consume(_) | Self::Tidy => 0,
         }
     }
@@ -132,7 +135,7 @@ enum WriteResult {
 impl Embedded {
     /// Opens the database in `directory`, or creates it if the directory has never held one.
     ///
-    /// The whole file is checked, and damage causes an error instead of silent data loss. `window` is the deduplication
+    /// All files are checked, and damage causes an error instead of silent data loss. `window` is the deduplication
     /// window: how long the queue remembers a deduplication id independently of its claim.
     pub fn open(
         directory: &Path,
@@ -149,11 +152,14 @@ impl Embedded {
         window: Duration,
         policy: QueuePolicy,
     ) -> Result<Self, DatabaseOpenError> {
-        let opened = match file::open(directory) {
-            Err(DatabaseOpenError::Io { reason, .. })
-                if lacks_room(&reason) && DiskReserve::remove(directory) =>
-            {
-                file::open(directory)?
+        let (locked, window) = (DataDirectory::lock(directory)?, millis(window));
+        let needs_space = |error: &DatabaseOpenError| match error {
+            DatabaseOpenError::Io { reason, .. } => lacks_room(reason),
+            other => matches!(other, DatabaseOpenError::NoSpaceToMigrate(_)),
+        };
+        let opened = match locked.open(window) {
+            Err(error) if needs_space(&error) && DiskReserve::remove(directory) => {
+                locked.open(window)?
             }
             opened => opened?,
         };
@@ -165,58 +171,42 @@ impl Embedded {
             tracing::warn!(%error, "disk space could not be reserved: a full disk will stop consumers too");
             None
         });
-        let directory = directory.to_owned();
-        let opener = Box::new(move || file::open(&directory));
-        Self::start(opened, opener, reserve, clock, window, policy)
-    }
-
-    fn start(
-        opened: OpenDatabase,
-        opener: Opener,
-        reserve: Option<DiskReserve>,
-        clock: SharedClock,
-        window: Duration,
-        policy: QueuePolicy,
-    ) -> Result<Self, DatabaseOpenError> {
-        let queues = Arc::new(SharedQueues::new(policy));
-        let loaded = queues.load(&opened.database, &clock);
-        loaded.map_err(|error| DatabaseOpenError::Unreadable(error.to_string()))?;
-        let database: SharedDatabase = Arc::new(ArcSwapOption::from_pointee(opened.database));
         let (writer, requests) = mpsc::channel(WAITING);
-        let processing = Arc::new(InFlightClaims::new(millis(window)));
-        let mut thread = Writer {
-            opener,
-            database: Arc::clone(&database),
-            processing: Arc::clone(&processing),
-            queues: Arc::clone(&queues),
+        let context = WriterContext {
+            database: Arc::default(),
+            processing: Arc::new(InFlightClaims::new(window)),
+            queues: Arc::new(SharedQueues::new(policy)),
             clock: Arc::clone(&clock),
             window,
-            next: opened.next,
-            mark: opened.mark,
-            closed: None,
-            swept: None,
             reserve,
-            committed_at: Instant::now(),
-            failed_compaction: None,
+            directory: locked,
         };
-        thread.tidy(compaction::AT_START);
         Ok(Self {
-            database,
-            processing,
-            queues,
+            database: Arc::clone(&context.database),
+            processing: Arc::clone(&context.processing),
+            queues: Arc::clone(&context.queues),
             moves: Arc::default(),
             clock,
             writer,
-            thread: Some(thread.start(requests)),
+            thread: Some(Writer::new(context, opened).start(requests)),
         })
     }
 
-    /// Asks the writer to save the retention clock and to compact the database if either is due, without waiting for
-    /// it. Call this every few seconds.
+    /// Asks the writer to save the retention clock and to free disk space if either is due, without waiting for it. Call
+    /// this every few seconds.
     pub fn tidy(&self) {
         let (ask, (result, _)) = (WriteOperation::Tidy, oneshot::channel());
-        // If the channel is full, the writer is too busy to compact, so the request is dropped.
+        // If the channel is full, the writer is busy, and then does this by itself.
         let _ = self.writer.try_send(WriteRequest { ask, result });
+    }
+
+    /// Returns the size of the database's files, and the number of failed attempts to free space.
+    pub fn storage_figures(&self) -> (u64, u64) {
+        let queues = &self.queues;
+        (
+            queues.stored_bytes.load(Relaxed),
+            queues.maintenance_failures.load(Relaxed),
+        )
     }
 
     async fn ask(&self, ask: WriteOperation) -> Result<WriteResult, StoreError> {
@@ -226,8 +216,7 @@ impl Embedded {
         answer.await.map_err(|_| ended())?
     }
 
-    /// Returns the database handle. Waits for the writer if the database is being compacted or was closed after an
-    /// error.
+    /// Returns the database handle. Waits for the writer if the database was closed after an error.
     async fn database(&self) -> Result<Arc<Database>, StoreError> {
         loop {
             if let Some(database) = self.database.load_full() {
@@ -251,11 +240,18 @@ impl From<RecordError> for StoreError {
 }
 
 fn read_claim(database: &Database, key: &str) -> Result<Option<Claim>, StoreError> {
-    Ok(record::read_claim(database, key)?)
+    let found = database
+        .records
+        .get(&claim_key(key))
+        .map_err(RecordError::from)?;
+    Ok(found
+        .as_ref()
+        .map(decode_claim)
+        .transpose()
+        .map_err(RecordError::from)?)
 }
 
-/// Waits for the writer thread to exit. The writer also holds the database, which is closed cleanly only when its last
-/// handle is dropped.
+/// Waits for the writer thread to exit, which unlocks the directory.
 impl Drop for Embedded {
     fn drop(&mut self) {
         let (closed, _) = mpsc::channel(1);
@@ -267,9 +263,7 @@ impl Drop for Embedded {
 
 impl AtomicAccept for Embedded {
     async fn accept(&self, acceptance: AcceptRequest) -> Result<AcceptResult, StoreError> {
-        let claim = encode_claim(&acceptance.claim)?;
-        let message = EncodedMessage::of(&acceptance.message)?;
-        let ask = WriteOperation::Accept(Box::new((acceptance, claim, message)));
+        let ask = WriteOperation::Accept(Box::new(acceptance));
         match self.ask(ask).await? {
             WriteResult::Accepted(accepted) => Ok(accepted),
             _ => Err(ended()),
@@ -313,8 +307,7 @@ impl ClaimStore for Embedded {
     }
 
     async fn settle(&self, settlement: &Settlement) -> Result<Replication, StoreError> {
-        let claim = encode_claim(&settlement.claim)?;
-        let ask = WriteOperation::Settle(Box::new((settlement.clone(), claim)));
+        let ask = WriteOperation::Settle(Box::new(settlement.clone()));
         match self.ask(ask).await? {
             WriteResult::Settled => Ok(Replication::Safely),
             _ => Err(ended()),
@@ -352,9 +345,7 @@ impl ClaimStore for Embedded {
 
 impl EventQueue for Embedded {
     async fn send(&self, message: &Message, lease: &Deadline) -> Result<SendResult, QueueError> {
-        let encoded = EncodedMessage::of(message);
-        let encoded = encoded.map_err(|error| QueueError::Refused(error.to_string()))?;
-        let ask = WriteOperation::Send(message.deduplication_id.clone(), encoded, lease.clone());
+        let ask = WriteOperation::Send(message.clone(), lease.clone());
         match self.ask(ask).await {
             Ok(WriteResult::Sent(sent)) => Ok(sent),
             Ok(WriteResult::LeaseEnded) => Err(QueueError::LeaseEnded),

@@ -8,6 +8,14 @@ pub const BEFORE_COMMIT: &str = "before-commit";
 pub const INSIDE_COMMIT: &str = "inside-commit";
 /// After a batch is durably committed, but before its callers are notified.
 pub const AFTER_COMMIT: &str = "after-commit";
+/// Before the embedded database replaces its checkpoint, after it has written any new record file.
+pub const BEFORE_CHECKPOINT: &str = "before-checkpoint";
+/// Before each deletion of a file that the checkpoint no longer needs.
+pub const BEFORE_RECLAIM: &str = "before-reclaim";
+/// After messages are durably copied out of a mostly unused segment.
+pub const AFTER_RELOCATION: &str = "after-relocation";
+/// After each step of the migration from format 1.
+pub const INSIDE_MIGRATION: &str = "inside-migration";
 /// After an event is identified, but before its claim is requested from the claim store.
 pub const BEFORE_CLAIM: &str = "before-claim";
 /// After the claim is acquired, but before the queue message is built.

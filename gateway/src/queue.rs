@@ -115,12 +115,15 @@ impl TenantId {
 
     /// Returns the id of the tenant in a message's `ce-source`.
     pub fn of(message: &Message) -> Self {
+        Self::named(Self::name_of(message))
+    }
+
+    /// Returns the name of a message's tenant.
+    pub fn name_of(message: &Message) -> &str {
         let source = message.attribute(hookgate_message::attribute::SOURCE);
-        Self::named(
-            source
-                .and_then(|source| source.split('/').nth(1))
-                .unwrap_or_default(),
-        )
+        source
+            .and_then(|source| source.split('/').nth(1))
+            .unwrap_or_default()
     }
 }
 

@@ -171,7 +171,7 @@ run "$config" providers --config env:HOOKGATE_CONFIG >"$work/said" 2>&1 || wrong
 ok "a delivery is accepted; the gateway lists $(($(wc -l <"$work/said") - 1)) providers"
 await '^got /acme/github$' "$work/received" "the event does not reach the application"
 run "$config" parked list --config env:HOOKGATE_CONFIG >"$work/said" 2>&1 || wrong "the parked events cannot be listed" "$work/said"
-[ -s "$work/data/hookgate.redb" ] && [ -s "$work/data/parking/parking.redb" ] || wrong "the queue or the parking store is not on the volume"
+[ -s "$work/data/segments/CHECKPOINT" ] && [ -s "$work/data/parking/parking.redb" ] || wrong "the queue or the parking store is not on the volume"
 printf '{"note": "%2000000s"}' '' >"$work/data/large.json"
 chmod a+r "$work/data/large.json"
 run "$config" send acme/github --config env:HOOKGATE_CONFIG --body /var/lib/hookgate/large.json >"$work/said" 2>&1 ||

@@ -73,7 +73,8 @@ spec:
           startupProbe:
             httpGet: { path: /healthz, port: admin }
             periodSeconds: 2
-            failureThreshold: 60
+            # 15 minutes, because a start checks the embedded database, and may have to migrate it.
+            failureThreshold: 450
           readinessProbe:
             httpGet: { path: /readyz, port: admin }
             periodSeconds: 5

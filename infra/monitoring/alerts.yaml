@@ -188,6 +188,14 @@ groups:
           summary: The embedded queue of {{ $labels.instance }} rejects new events.
           description: Free disk space.
 
+      - alert: HookgateStorageMaintenanceFailing
+        expr: max by (job, instance) (increase(hookgate_storage_maintenance_failures_total[5m])) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: The embedded database of {{ $labels.instance }} cannot free disk space.
+          description: The log names the file and the error. See docs/reference/embedded-storage.md.
+
   - name: hookgate-spill
     rules:
       - alert: HookgateSpillOld

@@ -127,7 +127,7 @@ is "inactive inactive"
 rm /etc/hookgate/hookgate.env
 does dpkg --purge hookgate
 says "kept /var/lib/hookgate:"
-[ ! -e /etc/hookgate ] && [ -s /var/lib/hookgate/hookgate.redb ] || wrong "a purge left the configuration, or deleted the data"
+[ ! -e /etc/hookgate ] && [ -s /var/lib/hookgate/segments/CHECKPOINT ] || wrong "a purge left the configuration, or deleted the data"
 ok "a removal keeps the configuration; a purge keeps the data"
 
 # --- An installation with a separate worker, with the files that the package of 0.2.0 wrote.

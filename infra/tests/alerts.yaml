@@ -183,6 +183,14 @@ HookgateDiskFull:
   quiet:
     hookgate_disk_full{job="a",instance="b"}: 0+0x60
 
+HookgateStorageMaintenanceFailing:
+  minute: 15
+  labels: { job: a, instance: b }
+  firing:
+    hookgate_storage_maintenance_failures_total{job="a",instance="b"}: 0+12x60
+  quiet:
+    hookgate_storage_maintenance_failures_total{job="a",instance="b"}: 3+0x60
+
 HookgateSpillOld:
   minute: 8
   labels: { job: a }

@@ -31,6 +31,8 @@ pub struct Gateway {
     pub queue: Option<SocketAddr>,
     /// The address of the management API, if it is on.
     pub api: Option<SocketAddr>,
+    /// Keeps the gateway's files from being deleted if its site is dropped first.
+    pub(crate) directory: Option<std::sync::Arc<tempfile::TempDir>>,
 }
 
 /// The reason why a gateway did not start.
@@ -144,6 +146,7 @@ impl Gateway {
             admin,
             queue: address(&line, "queue"),
             api: address(&line, "api"),
+            directory: None,
         })
     }
 

@@ -4,6 +4,7 @@ use std::fmt::Write as _;
 use std::fs;
 use std::io;
 use std::path::Path;
+use std::sync::Arc;
 
 use tempfile::TempDir;
 
@@ -15,7 +16,7 @@ pub const TENANT: &str = "acme";
 /// A gateway configuration in a temporary directory. Every source belongs to [`TENANT`], and secrets are files next to
 /// the configuration.
 pub struct Site {
-    directory: TempDir,
+    directory: Arc<TempDir>,
     config: String,
 }
 
@@ -25,7 +26,7 @@ impl Site {
         let directory = tempfile::tempdir()?;
         fs::create_dir(directory.path().join("plugins"))?;
         Ok(Self {
-            directory,
+            directory: Arc::new(directory),
             config: head.to_owned(),
         })
     }
@@ -93,7 +94,9 @@ impl Site {
             source,
         };
         self.rewrite(&self.config).map_err(run)?;
-        Gateway::start(self.path(), &[]).await
+        let mut gateway = Gateway::start(self.path(), &[]).await?;
+        gateway.directory = Some(Arc::clone(&self.directory));
+        Ok(gateway)
     }
 
     /// Returns the gateway's log so far.

@@ -1,6 +1,7 @@
 //! Takes snapshots of the stores that this process has open, and writes them as a stream.
 
-use std::io::Write;
+use std::fs::File;
+use std::io::{Read as _, Write};
 
 use hookgate_consumer::hosted::WorkerInstance;
 use redb::{MultimapTableHandle as _, ReadTransaction, TableHandle as _};
@@ -8,11 +9,14 @@ use redb::{MultimapTableHandle as _, ReadTransaction, TableHandle as _};
 use super::store::BackupStore;
 use super::{BackupError, stream};
 use crate::embedded::Embedded;
-use crate::embedded::snapshot::DatabaseSnapshot;
+use crate::embedded::snapshot::{CHECKPOINT, FileSnapshot};
 
-/// The snapshots of one backup. Writers do not wait for a snapshot, but cannot reuse the pages that it refers to.
+/// The maximum number of a file's bytes in one record.
+const PIECE: u64 = 1 << 20;
+
+/// The snapshots of one backup. Writers do not wait for a snapshot, but cannot free the space that it refers to.
 pub struct StoreSnapshots {
-    data: Option<DatabaseSnapshot>,
+    data: Option<FileSnapshot>,
     parking: Option<ReadTransaction>,
 }
 
@@ -30,26 +34,23 @@ impl StoreSnapshots {
         Ok(Self { data, parking })
     }
 
-    fn of(&self, store: BackupStore) -> Option<&ReadTransaction> {
-        match store {
-            BackupStore::Data => self.data.as_ref().map(|data| &data.transaction),
-            BackupStore::Parking => self.parking.as_ref(),
-        }
-    }
-
     /// Returns the stores that have a snapshot.
     pub fn stores(&self) -> Vec<BackupStore> {
-        let all = BackupStore::ALL.into_iter();
-        all.filter(|store| self.of(*store).is_some()).collect()
+        let has_snapshot = |store: &BackupStore| match store {
+            BackupStore::Data => self.data.is_some(),
+            BackupStore::Parking => self.parking.is_some(),
+        };
+        BackupStore::ALL.into_iter().filter(has_snapshot).collect()
     }
 
     /// Writes the stream and releases the snapshots. If a store cannot be read, the stream ends with the reason.
     pub fn send(self, to: &mut dyn Write) -> Result<(), BackupError> {
-        let sent = BackupStore::ALL
-            .into_iter()
-            .filter_map(|store| Some((store, self.of(store)?)))
-            .try_for_each(|(store, snapshot)| send_store(store, snapshot, to));
-        drop(self);
+        let Self { data, parking } = self;
+        let sent = data
+            .map_or(Ok(()), |files| send_files(&files, to))
+            .and_then(|()| {
+                parking.map_or(Ok(()), |rows| send_tables(BackupStore::Parking, &rows, to))
+            });
         let ended = match &sent {
             Ok(()) => stream::write(to, stream::END, &[], &[]),
             Err(BackupError::Interrupted(_)) => return sent,
@@ -60,7 +61,32 @@ impl StoreSnapshots {
     }
 }
 
-pub(super) fn send_store(
+fn send_files(snapshot: &FileSnapshot, to: &mut dyn Write) -> Result<(), BackupError> {
+    let mut send =
+        |tag, field: &[u8]| stream::write(to, tag, field, &[]).map_err(BackupError::Interrupted);
+    send(stream::STORE, BackupStore::Data.name().as_bytes())?;
+    send(stream::FILE, CHECKPOINT.as_bytes())?;
+    send(stream::BYTES, &snapshot.checkpoint)?;
+    let mut piece = Vec::new();
+    for (name, size) in &snapshot.files {
+        send(stream::FILE, name.name().as_bytes())?;
+        let path = snapshot.layout.path(*name);
+        let mut file = File::open(&path)
+            .map_err(BackupError::at(&path))?
+            .take(*size);
+        loop {
+            piece.clear();
+            let read = (&mut file).take(PIECE).read_to_end(&mut piece);
+            if read.map_err(BackupError::at(&path))? == 0 {
+                break;
+            }
+            send(stream::BYTES, &piece)?;
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn send_tables(
     store: BackupStore,
     snapshot: &ReadTransaction,
     to: &mut dyn Write,

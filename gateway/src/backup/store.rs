@@ -12,6 +12,7 @@ use crate::embedded::snapshot as data;
 /// The size of the page cache of a copy, in bytes. The default in redb is 1 GiB.
 const CACHE: usize = 32 << 20;
 
+/// The tables of format 1, which a gateway of an earlier release sends.
 const DATA_TABLES: &[&dyn CopiedTable] = &[
     &data::CLAIMS,
     &data::EXPIRY,
@@ -84,19 +85,11 @@ impl BackupStore {
         })
     }
 
-    /// Returns the name of the database file.
+    /// Returns the name of the redb file. The gateway's database has one only in format 1.
     pub fn file(self) -> &'static str {
         match self {
             Self::Data => data::DATABASE,
             Self::Parking => parking::FILE,
-        }
-    }
-
-    /// Returns the names of the small files that belong to the database file.
-    pub(super) fn companions(self) -> &'static [&'static str] {
-        match self {
-            Self::Data => &[data::MARKER, data::MARK],
-            Self::Parking => &[],
         }
     }
 
@@ -113,7 +106,7 @@ impl BackupStore {
         })
     }
 
-    /// Checks every page of the copy in `directory`, and recovers it if its process was killed. Returns a description
+    /// Checks all data of the copy in `directory`, and recovers it if its process was killed. Returns a description
     /// of its contents.
     pub fn check_copy(self, directory: &Path) -> Result<String, BackupError> {
         let failed = |reason: String| BackupError::Check {
@@ -123,7 +116,11 @@ impl BackupStore {
         let file = directory.join(self.file());
         let counted = match self {
             Self::Data => {
-                data::complete_copy(directory).map_err(|error| failed(error.to_string()))?;
+                let counts =
+                    data::complete_copy(directory).map_err(|error| failed(error.to_string()))?;
+                if let Some(counts) = counts {
+                    return Ok(describe(&counts, DATA_COUNTS));
+                }
                 DATA_COUNTS
             }
             Self::Parking => {
@@ -132,7 +129,8 @@ impl BackupStore {
                 PARKING_COUNTS
             }
         };
-        describe(&file, counted).map_err(|error| failed(error.to_string()))
+        let counts = count_rows(&file, counted).map_err(|error| failed(error.to_string()))?;
+        Ok(describe(&counts, counted))
     }
 }
 
@@ -144,17 +142,18 @@ pub(super) fn builder() -> Builder {
     builder
 }
 
-fn describe(file: &Path, counted: &[CountedTable]) -> Result<String, redb::Error> {
+fn count_rows(file: &Path, counted: &[CountedTable]) -> Result<Vec<u64>, redb::Error> {
     let database = builder().open_read_only(file)?;
     let transaction = database.begin_read()?;
-    let mut parts = Vec::new();
-    for (tables, noun) in counted {
-        let count = tables
-            .iter()
-            .map(|table| table.count(&transaction))
-            .sum::<Result<u64, _>>()?;
-        let plural = if count == 1 { "" } else { "s" };
-        parts.push(format!("{count} {noun}{plural}"));
-    }
-    Ok(parts.join(", "))
+    let count =
+        |(tables, _): &CountedTable| tables.iter().map(|table| table.count(&transaction)).sum();
+    counted.iter().map(count).collect()
+}
+
+fn describe(counts: &[u64], counted: &[CountedTable]) -> String {
+    let parts = counts.iter().zip(counted).map(|(count, (_, noun))| {
+        let plural = if *count == 1 { "" } else { "s" };
+        format!("{count} {noun}{plural}")
+    });
+    parts.collect::<Vec<_>>().join(", ")
 }

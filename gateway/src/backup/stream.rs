@@ -11,6 +11,10 @@ pub(super) const STORE: u8 = b'S';
 pub(super) const TABLE: u8 = b'T';
 /// A key and a value of the current table, as redb encodes them.
 pub(super) const ROW: u8 = b'R';
+/// Starts the file that the first field names, in the directory of the gateway's log.
+pub(super) const FILE: u8 = b'N';
+/// The next bytes of the current file, in the first field.
+pub(super) const BYTES: u8 = b'B';
 /// Ends an incomplete stream. The first field is the reason.
 pub(super) const FAILED: u8 = b'F';
 /// Ends a complete stream.

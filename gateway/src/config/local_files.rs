@@ -20,6 +20,19 @@ impl LoadedConfig {
                 problems.add(Problem::warning(at, error.to_string()));
             }
         }
+        let (section, directory) = match backend.store.directory() {
+            Some(directory) => ("store", Some(directory)),
+            None => ("queue", backend.queue.directory()),
+        };
+        if let Some(directory) = directory.filter(|directory| embedded::needs_migration(directory))
+        {
+            let message = format!(
+                "the next start migrates {} to format 2, which earlier releases cannot open\n\
+                 hint: take a backup first, and leave as much free disk space as `hookgate.redb` takes",
+                directory.display()
+            );
+            problems.add(Problem::warning(KeyPath::new(&[section, "path"]), message));
+        }
         if let Some(Err(error)) = self
             .settings
             .acme

@@ -1,84 +1,102 @@
-//! Read-only access to the embedded database for operators. Browsing does not receive messages or involve the writer
-//! thread.
+//! Read-only access to the embedded database. Reading does not involve the writer thread.
 
-use redb::{ReadTransaction, ReadableDatabase, ReadableTableMetadata};
+use std::io;
+use std::sync::Arc;
 
 use super::Embedded;
-use super::record::{self, RecordError};
+use super::index::MessageState;
+use super::record::{RecordError, decode_claim, decode_message};
+use super::storage::database::Database;
+use super::storage::records::record::RecordKind;
 use crate::delivery::EventKey;
 use crate::queue::consume::QueueId;
 use crate::queue::{Browse, QueueError, QueueSummary, StoredMessage};
-use crate::store::Claim;
 use crate::store::search::matching_id;
 
+impl From<RecordError> for QueueError {
+    fn from(error: RecordError) -> Self {
+        Self::Refused(error.to_string())
+    }
+}
+
 impl Embedded {
-    fn browse<T>(
-        &self,
-        read: impl FnOnce(&ReadTransaction) -> Result<T, RecordError>,
-    ) -> Result<T, QueueError> {
+    pub(super) fn open_database(&self) -> Result<Arc<Database>, QueueError> {
         let closed = || QueueError::Refused("the database is closed after an error".into());
-        let database = {
-            let _not_compacting = self.queues.compacting.lock();
-            self.database.load_full().ok_or_else(closed)?
-        };
-        let transaction = database.begin_read().map_err(RecordError::from);
-        let found = transaction.and_then(|transaction| read(&transaction));
-        found.map_err(|error| QueueError::Refused(error.to_string()))
+        self.database.load_full().ok_or_else(closed)
     }
 
-    /// Returns when the oldest message of both queues was sent, or `now` if there is none. This reads every message.
-    pub fn earliest_sent_at(&self, now: u64) -> Result<u64, QueueError> {
-        self.browse(|transaction| {
-            let mut earliest = now;
-            for queue in QueueId::ALL {
-                for entry in transaction
-                    .open_table(record::queue(queue))?
-                    .range(0_u64..)?
-                {
-                    earliest = earliest.min(record::decode_message(entry?.1.value())?.sent_at);
+    /// Reads a committed message. Returns `None` if it has been deleted since `state` was taken from the index, together
+    /// with its segment.
+    pub(super) fn read_message(
+        &self,
+        database: &Database,
+        sequence: u64,
+        state: &MessageState,
+    ) -> Result<Option<StoredMessage>, RecordError> {
+        let mut location = state.entry.location;
+        let payload = loop {
+            match database.read(location) {
+                Err(error) if error.reason.kind() == io::ErrorKind::NotFound => {
+                    match self.queues.index().location(sequence) {
+                        None => return Ok(None),
+                        Some(current) if current == location => return Err(error.into()),
+                        Some(current) => location = current,
+                    }
                 }
+                read => break read?,
             }
-            Ok(earliest)
-        })
+        };
+        Ok(Some(StoredMessage {
+            receives: state.receive.receives,
+            visible_at: state.receive.hidden_until,
+            ..decode_message(&payload)?
+        }))
+    }
+
+    /// Returns when the oldest message of both queues was sent, or `now` if there is none. This visits every message.
+    pub fn earliest_sent_at(&self, now: u64) -> Result<u64, QueueError> {
+        let earliest = self.queues.index().earliest_sent_at();
+        // The index of a closed database can lack messages.
+        self.open_database()?;
+        Ok(earliest.map_or(now, |earliest| earliest.min(now)))
     }
 
     /// Returns the `ce-id`s of the unexpired claims whose key is derived from the id of `event` and the claim's content.
     pub(super) fn ids_with_content(&self, event: &EventKey) -> Result<Vec<String>, QueueError> {
-        let now = self.clock.wall_ms();
-        self.browse(|transaction| {
-            let claims = transaction.open_table(record::CLAIMS)?;
-            let mut ids = Vec::new();
-            // Keys that are digests begin with `~`, which sorts after the name of every tenant.
-            for entry in claims.range("~"..)? {
-                let (key, stored) = entry?;
-                let claim: Claim = serde_json::from_slice(stored.value())?;
-                let id = matching_id(event, key.value(), &claim.body_sha256);
+        let (mut records, now) = (self.open_database()?.records.scan(), self.clock.wall_ms());
+        let mut ids = Vec::new();
+        while let Some((key, value)) = records.read().map_err(RecordError::from)? {
+            // Keys that are digests begin with `~`.
+            if key.kind == RecordKind::Claim && key.name.starts_with('~') {
+                let claim = decode_claim(&value).map_err(RecordError::from)?;
+                let id = matching_id(event, &key.name, &claim.body_sha256);
                 ids.extend(id.filter(|_| !claim.is_expired(now)));
             }
-            Ok(ids)
-        })
+        }
+        Ok(ids)
     }
 }
 
 impl Browse for Embedded {
     fn list(&self, after: u64, limit: usize) -> Result<Vec<StoredMessage>, QueueError> {
-        self.browse(|transaction| {
-            let messages = transaction.open_table(record::MESSAGES)?;
-            let received = transaction.open_table(record::RECEIVED)?;
-            let page = messages.range(after.saturating_add(1)..)?.take(limit);
-            page.map(|entry| {
-                let mut held = record::decode_message(entry?.1.value())?;
-                if let Some(row) = received.get(held.sequence)? {
-                    (_, held.receives, .., held.visible_at) = row.value();
-                }
-                Ok(held)
-            })
-            .collect()
-        })
+        let database = self.open_database()?;
+        let committed = after.saturating_add(1)..database.end().counters.next;
+        let page: Vec<_> = self
+            .queues
+            .index()
+            .range(QueueId::Events, committed)
+            .take(limit)
+            .collect();
+        let page = page.iter().filter_map(|(sequence, state)| {
+            self.read_message(&database, *sequence, state).transpose()
+        });
+        Ok(page.collect::<Result<_, _>>()?)
     }
 
     fn count(&self) -> Result<u64, QueueError> {
-        self.browse(|transaction| Ok(transaction.open_table(record::MESSAGES)?.len()?))
+        let uncommitted = self.open_database()?.end().counters.next..u64::MAX;
+        let index = self.queues.index();
+        Ok(index.count(QueueId::Events) - index.range(QueueId::Events, uncommitted).count() as u64)
     }
 
     fn summary(&self) -> Option<QueueSummary> {

@@ -4,29 +4,33 @@
 //! A receive is as durable as a delete. A message's visibility timeout and receipt handle survive a restart, so that a
 //! second consumer does not receive a message that is still in flight.
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::atomic::AtomicU64;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use hookgate_process::clock::{SharedClock, millis};
-use redb::{Database, ReadableDatabase, ReadableTable};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until};
 
 use super::batch::WriteBatch;
-use super::index::{MessageIndex, MessageState, ReceiveSelection};
-use super::record::{self, EncodedMessage, RecordError};
+use super::index::{MessageIndex, MessageState, ReceiveSelection, StoredQueues};
+use super::record::{Receipt, RecordError, decode_message};
 use super::retention::RetentionClock;
+use super::storage::entry::{Counters, LogEntry};
+use super::storage::frame::decode;
 use super::{Embedded, WriteOperation, WriteResult, ended};
 use crate::queue::consume::{
     Consume, HandleError, LimitsFrom, MoveTask, QueueId, QueuePolicy, QueueState, ReceiptHandle,
     ReceiveRequest, ReceivedMessage,
 };
-use crate::queue::{LimitsStatus, QueueDepth, QueueError, StoredMessage, TenantId};
+use crate::queue::{LimitsStatus, QueueDepth, QueueError, TenantId};
 use crate::store::StoreError;
 
 /// The maximum number of messages that one transaction deletes or moves for one request.
 pub(super) const AT_ONCE: usize = 2_000;
+
+/// The maximum time for which a delete can be repeated with the same handle. This is far longer than an SDK retries.
+const RECEIPT_KEPT: Duration = Duration::from_mins(5);
 
 /// A consumer operation for the writer thread.
 pub(super) enum ConsumeOperation {
@@ -67,10 +71,10 @@ pub(super) struct SharedQueues {
     /// Notified after each commit.
     pub(super) changed: Notify,
     pub(super) policy: QueuePolicy,
-    /// Locked while the writer has exclusive use of the database for compaction.
-    pub(super) compacting: Mutex<()>,
-    /// Each snapshot holds a clone, which it takes while `compacting` is locked.
-    pub(super) snapshots: Arc<()>,
+    /// The number of checkpoints, merges and relocations that have failed.
+    pub(super) maintenance_failures: AtomicU64,
+    /// The size of the files that the database needed at its last cleanup.
+    pub(super) stored_bytes: AtomicU64,
 }
 
 impl SharedQueues {
@@ -79,8 +83,8 @@ impl SharedQueues {
             index: Mutex::new(MessageIndex::new(policy.clone())),
             changed: Notify::new(),
             policy,
-            compacting: Mutex::default(),
-            snapshots: Arc::default(),
+            maintenance_failures: AtomicU64::new(0),
+            stored_bytes: AtomicU64::new(0),
         }
     }
 
@@ -88,72 +92,20 @@ impl SharedQueues {
         self.index.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Rebuilds the message index from the database. This takes seconds for a deep queue, so the index is locked only
-    /// for the final swap.
-    pub(super) fn load(&self, database: &Database, clock: &SharedClock) -> Result<(), RecordError> {
-        let now = clock.wall_ms();
-        let mut index = MessageIndex::new(self.policy.clone());
-        let transaction = database.begin_read()?;
-        if let Some(from) = record::limited_from(&transaction)? {
-            index.begin_limits(from);
-        } else if self.policy.limits_from == LimitsFrom::Start {
-            let from = record::next_sequence(database)?;
-            record::change(database, |tables| tables.set_limited_from(from))?;
-            index.begin_limits(from);
+    /// Rebuilds the message index, which is locked only for the final swap. Puts the limits into effect in `counters` if
+    /// the policy says so.
+    pub(super) fn load(&self, stored: StoredQueues, counters: &mut Counters, clock: &SharedClock) {
+        if self.policy.limits_from == LimitsFrom::Start {
+            counters.limited_from.get_or_insert(counters.next);
         }
-        let received = transaction.open_table(record::RECEIVED)?;
-        let rows = received
-            .iter()?
-            .map(|row| row.map(|(key, row)| (key.value(), row.value())));
-        let mut rows: BTreeMap<_, _> = rows.collect::<Result<_, _>>()?;
-        for queue in QueueId::ALL {
-            let messages = transaction.open_table(record::queue(queue))?;
-            for entry in messages.iter()? {
-                let (sequence, record) = entry?;
-                let (sequence, head) = (sequence.value(), record::read_head(record.value())?);
-                let mut entry = MessageState {
-                    tenant: TenantId::of(&head.message),
-                    group: head.message.group_id.into(),
-                    bytes: record.value().len() as u64,
-                    since: head.sent_at,
-                    retained_from: head.retained_from,
-                    ..MessageState::default()
-                };
-                if let Some(row) = rows.remove(&sequence) {
-                    entry.take(row);
-                }
-                index.add(queue, sequence, entry, now);
-            }
-        }
-        for (sequence, (.., hidden_until)) in rows {
-            index.keep_receipt(sequence, hidden_until, now);
-        }
-        let saved = record::retention_clock(&transaction)?;
-        index.retention = RetentionClock::resume(saved, clock.monotonic());
+        let mut index = MessageIndex::of(
+            self.policy.clone(),
+            stored,
+            counters.limited_from,
+            clock.wall_ms(),
+        );
+        index.retention = RetentionClock::resume(counters.retention_clock, clock.monotonic());
         std::mem::swap(&mut *self.index(), &mut index);
-        Ok(())
-    }
-}
-
-impl MessageState {
-    fn take(&mut self, row: record::ReceiveRecord) {
-        let (since, receives, first_received, received, nonce, hidden_until) = row;
-        if since > 0 {
-            self.since = since;
-        }
-        (self.receives, self.first_received, self.received) = (receives, first_received, received);
-        (self.nonce, self.hidden_until) = (nonce, hidden_until);
-    }
-
-    fn row(&self) -> record::ReceiveRecord {
-        (
-            self.since,
-            self.receives,
-            self.first_received,
-            self.received,
-            self.nonce,
-            self.hidden_until,
-        )
     }
 }
 
@@ -172,21 +124,22 @@ impl WriteBatch<'_, '_> {
                 attempt,
             } => {
                 if self.index.limits() == LimitsStatus::Pending {
-                    self.tables.set_limited_from(self.next)?;
-                    self.index.begin_limits(self.next);
+                    self.log.counters.limited_from = Some(self.log.counters.next);
+                    self.index.begin_limits(self.log.counters.next);
                 }
-                self.expire(*queue, AT_ONCE)?;
+                self.expire(*queue);
                 let attempt = attempt.as_deref();
                 let ReceiveSelection { given, dead } =
                     self.index
                         .pick(*queue, (*max, *capacity), *hide_ms, attempt, self.now);
                 for (sequence, entry) in &given {
-                    self.tables.received.insert(sequence, entry.row())?;
+                    self.log
+                        .append(LogEntry::Received(*sequence, entry.receive));
                 }
                 for (sequence, entry) in dead {
                     tracing::warn!(
                         sequence,
-                        receives = entry.receives,
+                        receives = entry.receive.receives,
                         "a message was moved to the dead-letter queue: it was received \
                          `queue.embedded.max_receives` times without being deleted"
                     );
@@ -200,12 +153,12 @@ impl WriteBatch<'_, '_> {
             }
             ConsumeOperation::Hide(handles) => {
                 let each = handles.iter().map(|(handle, ms)| self.hide(*handle, *ms));
-                each.collect::<Result<_, _>>().map(ConsumeResult::Each)
+                Ok(ConsumeResult::Each(each.collect()))
             }
             ConsumeOperation::Purge(queue, before) => {
-                let purged = self.index.purge(*queue, *before, AT_ONCE, self.now);
-                for sequence in &purged {
-                    self.tables.queue(*queue).remove(sequence)?;
+                let purged = self.index.purge(*queue, *before, AT_ONCE);
+                for (sequence, state) in &purged {
+                    self.remove_with_receipt(*sequence, state);
                 }
                 Ok(ConsumeResult::Removed(purged.len()))
             }
@@ -221,7 +174,7 @@ impl WriteBatch<'_, '_> {
             ConsumeOperation::Expire => {
                 let mut expired = 0;
                 for queue in QueueId::ALL {
-                    expired += self.expire(queue, AT_ONCE)?;
+                    expired += self.expire(queue);
                 }
                 Ok(ConsumeResult::Removed(expired))
             }
@@ -229,7 +182,7 @@ impl WriteBatch<'_, '_> {
     }
 
     fn delete(&mut self, handle: ReceiptHandle) -> Result<Result<(), HandleError>, RecordError> {
-        if handle.sequence >= self.next {
+        if handle.sequence >= self.log.counters.next {
             return Ok(Err(HandleError::Unknown));
         }
         Ok(match self.index.delete(handle, self.now) {
@@ -237,92 +190,83 @@ impl WriteBatch<'_, '_> {
             // The message is no longer in the queue. Succeed only if this handle matches a stored receipt, which makes
             // this a repeated delete. Otherwise another consumer received the message, or it became a dead letter that
             // may be moved back.
-            Ok(false) => match self
-                .tables
-                .received
-                .get(handle.sequence)?
-                .map(|row| row.value())
-            {
-                Some((.., nonce, until)) if nonce == handle.nonce && until > self.now => Ok(()),
-                _ => Err(HandleError::Expired),
-            },
-            Ok(true) => {
-                self.tables.queue(handle.queue).remove(handle.sequence)?;
+            Ok(None) => {
+                let record = self.log.get(&Receipt::key(handle.sequence))?;
+                match record
+                    .as_ref()
+                    .map(|record| decode(&record.bytes))
+                    .transpose()?
+                {
+                    Some((Receipt { nonce, until }, _))
+                        if nonce == handle.nonce && until > self.now =>
+                    {
+                        Ok(())
+                    }
+                    _ => Err(HandleError::Expired),
+                }
+            }
+            Ok(Some(state)) => {
+                self.remove_with_receipt(handle.sequence, &state);
                 Ok(())
             }
         })
     }
 
-    fn hide(
-        &mut self,
-        handle: ReceiptHandle,
-        hide_ms: u64,
-    ) -> Result<Result<(), HandleError>, RecordError> {
-        if handle.sequence >= self.next {
-            return Ok(Err(HandleError::Unknown));
+    fn remove_with_receipt(&mut self, sequence: u64, state: &MessageState) {
+        self.log.append(LogEntry::Removed(sequence));
+        let until = state
+            .receive
+            .hidden_until
+            .min(self.now + millis(RECEIPT_KEPT));
+        if until > self.now {
+            self.log.put(
+                Receipt::key(sequence),
+                Receipt {
+                    nonce: state.receive.nonce,
+                    until,
+                }
+                .to_value(),
+            );
         }
-        Ok(match self.index.hide(handle, hide_ms, self.now) {
-            Err(error) => Err(error),
-            Ok(entry) => {
-                self.tables.received.insert(handle.sequence, entry.row())?;
-                Ok(())
-            }
-        })
     }
 
-    fn remove(&mut self, queue: QueueId, sequence: u64) -> Result<(), RecordError> {
-        self.tables.queue(queue).remove(sequence)?;
-        self.tables.received.remove(sequence)?;
+    fn hide(&mut self, handle: ReceiptHandle, hide_ms: u64) -> Result<(), HandleError> {
+        if handle.sequence >= self.log.counters.next {
+            return Err(HandleError::Unknown);
+        }
+        let state = self.index.hide(handle, hide_ms, self.now)?;
+        self.log
+            .append(LogEntry::Received(handle.sequence, state.receive));
         Ok(())
     }
 
     /// Moves a message to the end of the other queue. Moving it back to the event queue resets its receive count.
-    fn move_to(
-        &mut self,
-        to: QueueId,
-        from: u64,
-        mut entry: MessageState,
-    ) -> Result<(), RecordError> {
-        let source = match to {
-            QueueId::Dead => QueueId::Events,
-            QueueId::Events => {
-                (entry.receives, entry.first_received) = (0, 0);
-                QueueId::Dead
-            }
-        };
-        let record = self.tables.queue(source).get(from)?;
-        let held = record.map(|record| record::decode_message(record.value()));
-        let Some(held) = held.transpose()? else {
-            return Ok(());
-        };
-        self.remove(source, from)?;
-        entry.retained_from = self.index.retention.reading();
-        let encoded = EncodedMessage::of(&held.message)?;
-        let record = encoded.record(self.next, held.sent_at, entry.retained_from);
-        self.tables.queue(to).insert(self.next, record.as_slice())?;
-        (entry.since, entry.hidden_until) = (self.now, 0);
-        self.tables.received.insert(self.next, entry.row())?;
-        self.index.add(to, self.next, entry, self.now);
-        self.next += 1;
+    fn move_to(&mut self, to: QueueId, from: u64, state: MessageState) -> Result<(), RecordError> {
+        let MessageState { entry, mut receive } = state;
+        if to == QueueId::Events {
+            (receive.receives, receive.first_received) = (0, 0);
+        }
+        (receive.moved_at, receive.hidden_until) = (self.now, 0);
+        let held = decode_message(&self.log.read(entry.location)?)?;
+        let sequence = self.enqueue(to, &held.message, held.sent_at);
+        self.log.append(LogEntry::Received(sequence, receive));
+        self.log.append(LogEntry::Removed(from));
+        self.index.set_receive_state(sequence, receive, self.now);
         Ok(())
     }
 
-    /// Removes a limited number of expired receipts, and returns whether more may remain.
-    pub(super) fn sweep_receipts(&mut self) -> Result<bool, RecordError> {
-        for _ in 0..AT_ONCE {
-            let Some(sequence) = self.index.forget_receipt(self.now) else {
-                return Ok(false);
-            };
-            self.tables.received.remove(sequence)?;
-        }
-        Ok(true)
+    /// Deletes some expired messages of both queues, and returns whether more may remain.
+    pub(super) fn sweep(&mut self) -> bool {
+        QueueId::ALL
+            .map(|queue| self.expire(queue))
+            .contains(&AT_ONCE)
     }
 
-    /// Deletes up to `limit` messages that have exceeded their retention period, and returns how many were deleted.
-    pub(super) fn expire(&mut self, queue: QueueId, limit: usize) -> Result<usize, RecordError> {
-        let expired = self.index.expire(queue, limit, self.now);
+    /// Deletes some messages that have exceeded their retention period, and returns how many were deleted.
+    fn expire(&mut self, queue: QueueId) -> usize {
+        let expired = self.index.expire(queue, AT_ONCE, self.now);
         for sequence in &expired {
-            self.remove(queue, *sequence)?;
+            self.log.append(LogEntry::Removed(*sequence));
         }
         if let (Some(first), Some(last)) = (expired.first(), expired.last()) {
             tracing::error!(
@@ -334,7 +278,7 @@ impl WriteBatch<'_, '_> {
                  `queue.embedded`"
             );
         }
-        Ok(expired.len())
+        expired.len()
     }
 }
 
@@ -353,33 +297,21 @@ impl Embedded {
         given: Vec<(u64, MessageState)>,
     ) -> Result<Vec<ReceivedMessage>, QueueError> {
         let database = self.database().await.map_err(refused)?;
-        let read = || -> Result<Vec<ReceivedMessage>, RecordError> {
-            let transaction = database.begin_read()?;
-            let messages = transaction.open_table(record::queue(queue))?;
-            let mut taken = Vec::with_capacity(given.len());
-            for (sequence, entry) in given {
-                let Some(record) = messages.get(sequence)? else {
-                    continue;
-                };
-                let held = record::decode_message(record.value())?;
-                taken.push(ReceivedMessage {
-                    handle: ReceiptHandle {
-                        queue,
-                        sequence,
-                        nonce: entry.nonce,
-                    },
-                    held: StoredMessage {
-                        receives: entry.receives,
-                        visible_at: entry.hidden_until,
-                        ..held
-                    },
-                    since: entry.since,
-                    first_received: entry.first_received,
-                });
-            }
-            Ok(taken)
-        };
-        read().map_err(|error| QueueError::Refused(error.to_string()))
+        let mut taken = Vec::with_capacity(given.len());
+        for (sequence, state) in given {
+            let held = self.read_message(&database, sequence, &state)?;
+            taken.extend(held.map(|held| ReceivedMessage {
+                handle: ReceiptHandle {
+                    queue,
+                    sequence,
+                    nonce: state.receive.nonce,
+                },
+                held,
+                since: state.since(),
+                first_received: state.receive.first_received,
+            }));
+        }
+        Ok(taken)
     }
 
     /// Returns the queue depth to compare with the backpressure water marks, or `None` while the marks are not in
@@ -534,8 +466,7 @@ impl Embedded {
     /// Returns the sequence number of the next message, as of the last commit.
     pub(super) async fn next_sequence(&self) -> Result<u64, QueueError> {
         let database = self.database().await.map_err(refused)?;
-        let next = record::next_sequence(&database);
-        next.map_err(|error| QueueError::Refused(error.to_string()))
+        Ok(database.end().counters.next)
     }
 }
 

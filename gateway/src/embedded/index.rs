@@ -7,33 +7,62 @@
 //!
 //! While a message is in flight, no later message of its group is delivered.
 
+mod map;
+mod message;
 mod queue;
 mod turns;
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::Duration;
 
 use hookgate_process::clock::millis;
 
 use super::retention::RetentionClock;
+use super::storage::checkpoint::QueuedMessages;
+use super::storage::entry::{Location, MessageHeader, ReceiveState};
 use crate::queue::consume::{
     HandleError, MOST_HIDDEN, QueueId, QueuePolicy, QueueState, ReceiptHandle,
 };
 use crate::queue::{LimitsStatus, QueueDepth, TenantId};
+use map::SequenceMap;
 use queue::QueueIndex;
 
-pub(super) use queue::MessageState;
+pub(super) use map::split;
+pub(super) use message::{IndexEntry, MessageState};
 
-/// The maximum time for which a delete can be repeated with the same handle. This is far longer than an SDK retries.
-const RECEIPT_KEPT: Duration = Duration::from_mins(5);
+/// The size of the dead letters after which a receive selects no more messages, because its commit must copy them.
+const MAX_MOVED: u64 = 4 << 20;
+
+/// The messages of both queues as they are read from the files, before they are indexed.
+#[derive(Default)]
+pub(super) struct StoredQueues {
+    entries: [SequenceMap<IndexEntry>; 2],
+    pub(super) received: BTreeMap<u64, ReceiveState>,
+}
+
+impl StoredQueues {
+    pub(super) fn insert(&mut self, header: MessageHeader, entry: IndexEntry) {
+        self.entries[usize::from(header.is_dead_letter)].insert(header.sequence, entry);
+    }
+
+    pub(super) fn remove(&mut self, sequence: u64) {
+        for entries in &mut self.entries {
+            entries.remove(sequence);
+        }
+        self.received.remove(&sequence);
+    }
+
+    /// Returns the numbers of queued events and dead letters.
+    pub(super) fn counts(&self) -> [u64; 2] {
+        self.entries.each_ref().map(SequenceMap::count)
+    }
+}
 
 /// The index of the event queue and the dead-letter queue.
 pub(super) struct MessageIndex {
     lines: [QueueIndex; 2],
     policy: QueuePolicy,
-    /// The receipts of deleted messages, as (expiry time, sequence number). A delete can be repeated until its receipt
-    /// expires.
-    receipts: BTreeSet<(u64, u64)>,
     /// True once the limits have taken effect in this database, even if the current policy turns them off.
     has_begun_limits: bool,
     pub(super) retention: RetentionClock,
@@ -54,27 +83,36 @@ impl MessageIndex {
         Self {
             lines: Default::default(),
             policy,
-            receipts: BTreeSet::new(),
             has_begun_limits: false,
             retention: RetentionClock::default(),
             is_disk_full: false,
         }
     }
 
+    /// Indexes stored messages. `limited_from` is the argument of [`Self::begin_limits`], if the limits have taken effect.
+    pub(super) fn of(
+        policy: QueuePolicy,
+        stored: StoredQueues,
+        limited_from: Option<u64>,
+        now: u64,
+    ) -> Self {
+        let [events, dead] = stored.entries;
+        let mut index = Self {
+            lines: [
+                QueueIndex::of(events, limited_from.unwrap_or(0)),
+                QueueIndex::of(dead, 0),
+            ],
+            has_begun_limits: limited_from.is_some(),
+            ..Self::new(policy)
+        };
+        for (sequence, state) in stored.received {
+            index.set_receive_state(sequence, state, now);
+        }
+        index
+    }
+
     fn line(&mut self, queue: QueueId) -> &mut QueueIndex {
         &mut self.lines[queue as usize]
-    }
-
-    /// Keeps the receipt of a message that was deleted while in flight, so that the delete can be repeated.
-    pub(super) fn keep_receipt(&mut self, sequence: u64, hidden_until: u64, now: u64) {
-        let until = hidden_until.min(now + millis(RECEIPT_KEPT));
-        self.receipts.insert((until, sequence));
-    }
-
-    /// Removes one expired receipt, if there is one, and returns its sequence number.
-    pub(super) fn forget_receipt(&mut self, now: u64) -> Option<u64> {
-        self.receipts.first().filter(|(until, _)| *until <= now)?;
-        self.receipts.pop_first().map(|(_, sequence)| sequence)
     }
 
     /// Puts the limits into effect. The retention clock runs from its last update, and messages from sequence number
@@ -83,9 +121,10 @@ impl MessageIndex {
         self.has_begun_limits = true;
         let line = self.line(QueueId::Events);
         line.counts_from = from;
-        line.exempt = line.entries.range(..from).count() as u64;
+        line.exempt = line.entries.count();
         line.depths.clear();
-        for (_, entry) in line.entries.range(from..) {
+        for (_, entry) in line.entries.starting_at(from) {
+            line.exempt -= 1;
             *line.depths.entry(entry.tenant).or_default() += 1;
         }
     }
@@ -106,16 +145,22 @@ impl MessageIndex {
 
     /// Returns whether a message has exceeded the queue's retention period. The period must also have passed on the wall
     /// clock, because consumers calculate the earliest deletion from `SentTimestamp`.
-    fn is_over(&self, queue: QueueId, entry: &MessageState, now: u64) -> bool {
+    fn is_over(&self, queue: QueueId, state: &MessageState, now: u64) -> bool {
         let kept = millis(self.policy.kept(queue));
         self.limits() == LimitsStatus::On
-            && entry.retained_from.saturating_add(kept) <= self.retention.reading()
-            && entry.since.saturating_add(kept) <= now
+            && state.entry.retained_from.saturating_add(kept) <= self.retention.reading()
+            && state.since().saturating_add(kept) <= now
     }
 
-    /// Adds a message to a queue's index.
-    pub(super) fn add(&mut self, queue: QueueId, sequence: u64, entry: MessageState, now: u64) {
-        self.line(queue).add(sequence, entry, now);
+    /// Adds a message to the end of a queue.
+    pub(super) fn add(&mut self, queue: QueueId, sequence: u64, entry: IndexEntry) {
+        self.line(queue).add(sequence, entry);
+    }
+
+    pub(super) fn set_receive_state(&mut self, sequence: u64, state: ReceiveState, now: u64) {
+        for line in &mut self.lines {
+            line.update(sequence, now, |current| *current = state);
+        }
     }
 
     /// Returns whether a receive would find a message, ignoring retention. Also returns when the next visibility
@@ -154,7 +199,7 @@ impl MessageIndex {
         let until = now.saturating_add(hide_ms.max(1));
         if let Some(again) = attempt.and_then(|attempt| line.again(attempt, now)) {
             let given = again.into_iter().filter_map(|sequence| {
-                let entry = line.hide(sequence, now, |entry| entry.hidden_until = until)?;
+                let entry = line.update(sequence, now, |entry| entry.hidden_until = until)?;
                 Some((sequence, entry))
             });
             let given = given.collect();
@@ -163,24 +208,22 @@ impl MessageIndex {
                 dead: Vec::new(),
             };
         }
-        let share = capacity.map_or(max, |capacity| {
-            (capacity / line.group_count().max(1)).max(1)
-        });
-        let mut picked = ReceiveSelection::default();
+        let share = capacity.map_or(max, |capacity| (capacity / line.group_count.max(1)).max(1));
+        let (mut picked, mut moved) = (ReceiveSelection::default(), 0);
         while let room @ 1.. = max - picked.given.len()
-            && let Some(free) = line
-                .next_group()
-                .map(|free| free.take(room.min(share)).collect::<Vec<_>>())
+            && moved < MAX_MOVED
+            && let Some(free) = line.next_group(room.min(share))
         {
-            let is_dead = |sequence: &&u64| line.entries[*sequence].receives >= max_receives;
-            if let Some(&sequence) = free.iter().find(is_dead) {
-                picked
-                    .dead
-                    .extend(line.remove(sequence).map(|entry| (sequence, entry)));
+            let is_dead = |sequence: &&u64| line.receive_state(**sequence).receives >= max_receives;
+            if let Some(&sequence) = free.iter().find(is_dead)
+                && let Some(state) = line.remove(sequence)
+            {
+                moved += u64::from(state.entry.location.length);
+                picked.dead.push((sequence, state));
                 continue;
             }
             for sequence in free {
-                let given = line.hide(sequence, now, |entry| {
+                let given = line.update(sequence, now, |entry| {
                     entry.receives += 1;
                     entry.received = now;
                     entry.nonce = fastrand::u64(..);
@@ -198,17 +241,16 @@ impl MessageIndex {
         picked
     }
 
-    /// Removes the in-flight message that `handle` refers to, and keeps its receipt. Returns `false` if the message is
-    /// no longer in the queue.
-    pub(super) fn delete(&mut self, handle: ReceiptHandle, now: u64) -> Result<bool, HandleError> {
+    /// Removes the in-flight message that `handle` refers to. Returns `None` if the message is no longer in the queue.
+    pub(super) fn delete(
+        &mut self,
+        handle: ReceiptHandle,
+        now: u64,
+    ) -> Result<Option<MessageState>, HandleError> {
         let line = self.line(handle.queue);
         line.wake(now);
         line.held(handle)?;
-        let Some(entry) = line.remove(handle.sequence) else {
-            return Ok(false);
-        };
-        self.keep_receipt(handle.sequence, entry.hidden_until, now);
-        Ok(true)
+        Ok(line.remove(handle.sequence))
     }
 
     /// Sets the visibility timeout of the in-flight message that `handle` refers to, to `hide_ms` from now.
@@ -222,20 +264,20 @@ impl MessageIndex {
         line.wake(now);
         let entry = line.held(handle)?.ok_or(HandleError::Expired)?;
         let until = now.saturating_add(hide_ms);
-        if until > entry.received.saturating_add(millis(MOST_HIDDEN)) {
+        if until > entry.receive.received.saturating_add(millis(MOST_HIDDEN)) {
             return Err(HandleError::TooLong);
         }
-        let hidden = line.hide(handle.sequence, now, |entry| entry.hidden_until = until);
+        let hidden = line.update(handle.sequence, now, |entry| entry.hidden_until = until);
         hidden.ok_or(HandleError::Expired)
     }
 
     /// Removes up to `limit` messages that have exceeded the retention period and are not in flight.
     pub(super) fn expire(&mut self, queue: QueueId, limit: usize, now: u64) -> Vec<u64> {
         self.line(queue).wake(now);
-        let entries = self.lines[queue as usize].entries.iter();
+        let entries = self.lines[queue as usize].starting_at(0);
         let expired = entries.take_while(|(_, entry)| self.is_over(queue, entry, now));
-        let expired = expired.filter(|(_, entry)| !entry.is_hidden);
-        let expired: Vec<u64> = expired.map(|(sequence, _)| *sequence).take(limit).collect();
+        let expired = expired.filter(|(_, entry)| !entry.is_hidden());
+        let expired: Vec<u64> = expired.map(|(sequence, _)| sequence).take(limit).collect();
         for sequence in &expired {
             self.line(queue).remove(*sequence);
         }
@@ -245,33 +287,33 @@ impl MessageIndex {
     /// Returns whether [`Self::expire`] would remove a message.
     pub(super) fn has_expired(&self, now: u64) -> bool {
         QueueId::ALL.into_iter().any(|queue| {
-            let first = self.lines[queue as usize].entries.first_key_value();
-            // `is_hidden` is updated lazily, so also check whether the visibility timeout has expired.
-            let is_held = |entry: &MessageState| entry.is_hidden && entry.hidden_until > now;
-            first.is_some_and(|(_, entry)| !is_held(entry) && self.is_over(queue, entry, now))
+            let first = self.lines[queue as usize].starting_at(0).next();
+            first.is_some_and(|(_, state)| {
+                state.receive.hidden_until <= now && self.is_over(queue, &state, now)
+            })
         })
     }
 
-    /// Removes up to `limit` messages with a sequence number below `before`, including in-flight messages, and keeps
-    /// the receipts of those that have been received.
+    /// Returns the messages of a queue that have one of the given sequence numbers, in order.
+    pub(super) fn range(
+        &self,
+        queue: QueueId,
+        sequences: Range<u64>,
+    ) -> impl Iterator<Item = (u64, MessageState)> {
+        let later = self.lines[queue as usize].starting_at(sequences.start);
+        later.take_while(move |(sequence, _)| *sequence < sequences.end)
+    }
+
+    /// Removes and returns up to `limit` messages with a sequence number below `before`, including in-flight messages.
     pub(super) fn purge(
         &mut self,
         queue: QueueId,
         before: u64,
         limit: usize,
-        now: u64,
-    ) -> Vec<u64> {
-        let line = self.line(queue);
-        let found = line.entries.range(..before).take(limit);
-        let found: Vec<u64> = found.map(|(sequence, _)| *sequence).collect();
-        for sequence in &found {
-            if let Some(entry) = self
-                .line(queue)
-                .remove(*sequence)
-                .filter(|entry| entry.received > 0)
-            {
-                self.keep_receipt(*sequence, entry.hidden_until, now);
-            }
+    ) -> Vec<(u64, MessageState)> {
+        let found: Vec<_> = self.range(queue, 0..before).take(limit).collect();
+        for (sequence, _) in &found {
+            self.line(queue).remove(*sequence);
         }
         found
     }
@@ -298,21 +340,73 @@ impl MessageIndex {
         limit: usize,
         now: u64,
     ) -> Vec<(u64, MessageState)> {
-        let line = self.line(queue);
-        line.wake(now);
-        let waiting = line.entries.range(..before);
-        let waiting = waiting.filter(|(_, entry)| !entry.is_hidden).take(limit);
-        let waiting: Vec<u64> = waiting.map(|(sequence, _)| *sequence).collect();
-        let left = waiting.into_iter().filter_map(|sequence| {
-            let entry = line.remove(sequence)?;
-            Some((sequence, entry))
-        });
-        left.collect()
+        self.line(queue).wake(now);
+        let waiting = self
+            .range(queue, 0..before)
+            .filter(|(_, state)| !state.is_hidden());
+        let waiting: Vec<_> = waiting.take(limit).collect();
+        for (sequence, _) in &waiting {
+            self.line(queue).remove(*sequence);
+        }
+        waiting
     }
 
-    /// Returns the total size of the messages in both queues, in bytes.
-    pub(super) fn bytes(&self) -> u64 {
-        self.lines.iter().map(|line| line.bytes).sum()
+    pub(super) fn count(&self, queue: QueueId) -> u64 {
+        self.lines[queue as usize].entries.count()
+    }
+
+    /// Returns the number of messages that have been received or moved.
+    pub(super) fn received_count(&self) -> usize {
+        self.lines.iter().map(|line| line.received.len()).sum()
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.lines.iter().all(|line| line.entries.count() == 0)
+    }
+
+    pub(super) fn earliest_sent_at(&self) -> Option<u64> {
+        let entries = self
+            .lines
+            .iter()
+            .flat_map(|line| line.entries.starting_at(0));
+        entries.map(|(_, entry)| entry.sent_at).min()
+    }
+
+    /// Returns where a message of either queue is stored.
+    pub(super) fn location(&self, sequence: u64) -> Option<Location> {
+        self.lines
+            .iter()
+            .find_map(|line| Some(line.entries.get(sequence)?.location))
+    }
+
+    /// Records that a message of either queue has been copied to `location`.
+    pub(super) fn relocate(&mut self, sequence: u64, location: Location) {
+        for line in &mut self.lines {
+            line.relocate(sequence, location);
+        }
+    }
+
+    /// Returns the total size of the queued messages in a segment.
+    pub(super) fn bytes_in(&self, segment: u32) -> u64 {
+        self.lines
+            .iter()
+            .filter_map(|line| line.segment_bytes.get(&segment))
+            .sum()
+    }
+
+    /// Returns what a checkpoint saves of the index.
+    pub(super) fn queued_messages(&self) -> QueuedMessages {
+        let received = self.lines.iter().flat_map(|line| &line.received);
+        QueuedMessages {
+            sequences: self
+                .lines
+                .iter()
+                .flat_map(|line| line.entries.bitmaps())
+                .collect(),
+            received: received
+                .map(|(sequence, state)| (*sequence, *state))
+                .collect(),
+        }
     }
 
     /// Returns the number of queued events of each tenant that has any.
@@ -326,19 +420,18 @@ impl MessageIndex {
 
     /// Returns the highest sequence number in a queue.
     pub(super) fn last(&self, queue: QueueId) -> Option<u64> {
-        let last = self.lines[queue as usize].entries.last_key_value();
-        last.map(|(sequence, _)| *sequence)
+        self.lines[queue as usize].entries.last_key()
     }
 
     /// Returns the depth of a queue and the age of its oldest message.
     pub(super) fn state(&self, queue: QueueId, now: u64) -> QueueState {
         let line = &self.lines[queue as usize];
         let in_flight = line.deadlines.range((now + 1, 0)..).count() as u64;
-        let oldest = line.entries.first_key_value();
-        let oldest = oldest.map_or(0, |(_, entry)| now.saturating_sub(entry.since));
+        let oldest = line.starting_at(0).next();
+        let oldest = oldest.map_or(0, |(_, entry)| now.saturating_sub(entry.since()));
         QueueState {
             depth: QueueDepth {
-                visible: line.entries.len() as u64 - in_flight,
+                visible: line.entries.count() - in_flight,
                 in_flight,
                 delayed: 0,
                 exempt: line.exempt,

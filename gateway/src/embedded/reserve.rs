@@ -1,4 +1,4 @@
-//! Reserves disk space so that consumers can drain the queue when the disk is full. The database is copy-on-write, so
+//! Reserves disk space so that consumers can drain the queue when the disk is full. The database only appends, so
 //! even a delete needs free space.
 //!
 //! New events are rejected before the disk actually runs out, because a failed commit closes the database for all
@@ -16,8 +16,12 @@ use rustix::process::{Resource, getrlimit};
 
 const FILE: &str = "RESERVE";
 
-/// The size of the reserve, in bytes. On a small disk it is limited to one eighth of the disk.
-const SIZE: u64 = 8 << 20;
+/// The minimum size of the reserve, in bytes, which holds a copy of one segment and a checkpoint. On a small disk the reserve
+/// is limited to one eighth of the disk.
+const SIZE: u64 = 16 << 20;
+
+/// An upper bound on the bytes that a checkpoint has for each received message or dead letter.
+const RECEIVED_SIZE: u64 = 64;
 
 /// How long the disk counts as full after a write failed for lack of space. This is needed because the reported free
 /// space does not reflect quotas.
@@ -27,6 +31,7 @@ const REFUSED: Duration = Duration::from_secs(5);
 pub(super) struct DiskReserve {
     file: File,
     size: u64,
+    max_size: u64,
     held: u64,
     is_full: bool,
     refused: Option<Deadline>,
@@ -38,17 +43,22 @@ impl DiskReserve {
         let file = File::create(directory.join(FILE))?;
         let disk = fstatvfs(&file)?;
         let largest_file = getrlimit(Resource::Fsize).current.unwrap_or(u64::MAX);
+        let max_size = (disk.f_blocks.saturating_mul(disk.f_frsize) / 8).min(largest_file);
         let mut reserve = Self {
             file,
-            size: SIZE
-                .min(disk.f_blocks.saturating_mul(disk.f_frsize) / 8)
-                .min(largest_file),
+            size: SIZE.min(max_size),
+            max_size,
             held: 0,
             is_full: false,
             refused: None,
         };
         reserve.take_back();
         Ok(reserve)
+    }
+
+    /// Makes the reserve large enough for a checkpoint with this many received messages and dead letters.
+    pub(super) fn cover(&mut self, received: usize) {
+        self.size = (SIZE + received as u64 * RECEIVED_SIZE).clamp(self.size, self.max_size);
     }
 
     /// Deletes the reserve file that an earlier process left behind. Returns whether there was one.

@@ -1,49 +1,66 @@
-//! Gives backups a consistent view of the database, and turns a copied file into a data directory.
+//! Gives backups a consistent view of the database, and turns copied files into a data directory.
 
-use std::path::Path;
-use std::sync::Arc;
-
-use redb::{ReadTransaction, ReadableDatabase as _};
+use std::path::{Path, PathBuf};
 
 use super::Embedded;
-use super::file::{self, DatabaseOpenError};
+use super::error::DatabaseOpenError;
+use super::file::{DataDirectory, Format, MARKER};
+use super::sequence::MARK;
+use super::storage::records::record::RecordKind;
+use crate::queue::QueueError;
 
-pub(crate) use super::file::{DATABASE, MARK, MARKER};
-pub(crate) use super::record::{
-    CLAIMS, DEAD, EXPIRY, MESSAGES, NUMBERS, RECEIVED, SENT, SENT_ORDER,
+pub(crate) use super::file::LOG;
+pub(crate) use super::format1::{
+    CLAIMS, DATABASE, DEAD, EXPIRY, MESSAGES, NUMBERS, RECEIVED, SENT, SENT_ORDER,
 };
-
-/// A long read transaction. The database is not compacted while one exists.
-///
-/// A snapshot does not hold the database handle, which would keep the file locked and prevent the writer from reopening
-/// it after a failed commit. When the writer closes the database, the snapshot's reads fail instead.
-pub(crate) struct DatabaseSnapshot {
-    pub transaction: ReadTransaction,
-    /// Declared last, so that compaction resumes only after the transaction has ended.
-    _postpones_compaction: Arc<()>,
-}
+pub(crate) use super::lock::DirectoryLock;
+pub(crate) use super::storage::checkpoint::CHECKPOINT;
+pub(crate) use super::storage::database::FileSnapshot;
+pub(crate) use super::storage::layout::DataFile;
 
 impl Embedded {
-    /// Takes a snapshot of all committed data. Blocks while the database is being compacted.
-    pub(crate) fn snapshot(&self) -> Result<DatabaseSnapshot, redb::Error> {
-        let _not_compacting = self.queues.compacting.lock();
-        let database = self.database.load_full();
-        let database = database.ok_or(redb::Error::DatabaseClosed)?;
-        Ok(DatabaseSnapshot {
-            transaction: database.begin_read()?,
-            _postpones_compaction: Arc::clone(&self.queues.snapshots),
-        })
+    /// Takes a snapshot of all committed data. This function may block.
+    pub(crate) fn snapshot(&self) -> Result<FileSnapshot, QueueError> {
+        Ok(self.open_database()?.snapshot())
     }
 }
 
-/// Opens a copied database as a gateway would, which checks every page, and adds the `FORMAT` and `SEQUENCE` files.
-pub(crate) fn complete_copy(directory: &Path) -> Result<(), DatabaseOpenError> {
-    let opened = file::open(directory)?;
-    let marked = opened.mark.as_ref().map(|mark| mark.set(opened.next));
-    marked
-        .unwrap_or(Ok(()))
-        .map_err(|reason| DatabaseOpenError::Io {
-            path: directory.join(MARK),
-            reason,
-        })
+/// Returns the files of a database that no process has open, relative to its `directory`. There are none if the
+/// directory has never held one.
+pub(crate) fn stored_files(directory: &Path) -> Result<Vec<PathBuf>, DatabaseOpenError> {
+    let mut files: Vec<PathBuf> = match Format::of(directory)? {
+        None => return Ok(Vec::new()),
+        Some(Format::Redb) => vec![DATABASE.into()],
+        Some(Format::Log) => {
+            let names = DataFile::list(&directory.join(LOG))?
+                .into_iter()
+                .map(DataFile::name);
+            let names = names.chain([CHECKPOINT.to_owned()]);
+            names.map(|name| Path::new(LOG).join(name)).collect()
+        }
+    };
+    let small = [MARKER, MARK].map(PathBuf::from).into_iter();
+    files.extend(small.filter(|name| directory.join(name).exists()));
+    Ok(files)
+}
+
+/// Checks a copied database as a gateway would, and adds the `FORMAT` and `SEQUENCE` files.
+///
+/// Returns the numbers of queued events, dead letters and claims, or `None` for a copy in format 1. Such a copy is not
+/// migrated, so that the release which wrote it can restore it.
+pub(crate) fn complete_copy(directory: &Path) -> Result<Option<[u64; 3]>, DatabaseOpenError> {
+    let locked = DataDirectory::lock(directory)?;
+    if Format::of(directory)? == Some(Format::Redb) {
+        super::format1::open(directory)?;
+        locked.write_marker(Format::Redb)?;
+        return Ok(None);
+    }
+    let opened = locked.reopen()?;
+    locked.write_marker(Format::Log)?;
+    let (mut records, mut claims) = (opened.log.database.records.scan(), 0);
+    while let Some((key, _)) = records.read()? {
+        claims += u64::from(key.kind == RecordKind::Claim);
+    }
+    let [events, dead] = opened.queues.counts();
+    Ok(Some([events, dead, claims]))
 }

@@ -1,12 +1,10 @@
 use std::fs;
-use std::io;
+use std::io::ErrorKind;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use hookgate_process::clock::ManualClock;
-use redb::StorageBackend;
-use redb::backends::InMemoryBackend;
 
+use super::storage::faults::fail_syncs;
 use super::*;
 use crate::delivery::{Message, Response};
 use crate::queue::Browse as _;
@@ -16,12 +14,15 @@ use crate::testing::NOON;
 const WINDOW: Duration = Duration::from_secs(300);
 const TTL_MS: u64 = 1_000_000;
 
-fn open(directory: &Path, clock: &Arc<ManualClock>) -> Result<Embedded, DatabaseOpenError> {
+pub(super) fn open(
+    directory: &Path,
+    clock: &Arc<ManualClock>,
+) -> Result<Embedded, DatabaseOpenError> {
     let clock: SharedClock = Arc::<ManualClock>::clone(clock);
     Embedded::open(directory, clock, WINDOW)
 }
 
-fn acceptance(key: &str, body: &str, now: u64) -> AcceptRequest {
+pub(super) fn acceptance(key: &str, body: &str, now: u64) -> AcceptRequest {
     let response = Response {
         status: None,
         headers: vec![],
@@ -53,7 +54,7 @@ fn acceptance(key: &str, body: &str, now: u64) -> AcceptRequest {
     }
 }
 
-fn bodies(embedded: &Embedded) -> Vec<String> {
+pub(super) fn bodies(embedded: &Embedded) -> Vec<String> {
     let held = embedded.list(0, usize::MAX).unwrap();
     held.iter()
         .map(|held| String::from_utf8(held.message.body.to_vec()).unwrap())
@@ -70,7 +71,7 @@ async fn what_was_accepted_is_there_after_opening_again_and_in_order() {
             .await;
         assert_eq!(accepted.unwrap(), AcceptResult::New);
     }
-    close(embedded).await;
+    drop(embedded);
     let embedded = open(directory.path(), &clock).unwrap();
     assert_eq!(
         bodies(&embedded),
@@ -93,15 +94,6 @@ async fn what_was_accepted_is_there_after_opening_again_and_in_order() {
     assert_eq!((held.len(), held[0].sequence), (1, 11));
 }
 
-/// Drops the database and waits until the writer has released the file.
-async fn close(embedded: Embedded) {
-    let database = Arc::clone(&embedded.database);
-    drop(embedded);
-    while Arc::strong_count(&database) > 1 {
-        tokio::task::yield_now().await;
-    }
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn of_concurrent_copies_one_is_new_and_the_others_are_duplicates() {
     let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
@@ -122,7 +114,7 @@ async fn of_concurrent_copies_one_is_new_and_the_others_are_duplicates() {
 }
 
 #[tokio::test]
-async fn an_expired_claim_counts_as_absent_and_is_swept() {
+async fn an_expired_claim_counts_as_absent() {
     let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
     let embedded = open(directory.path(), &clock).unwrap();
     embedded.accept(acceptance("old", "b", NOON)).await.unwrap();
@@ -193,7 +185,13 @@ async fn a_second_opener_is_refused_while_the_first_lives() {
         "{refused}"
     );
     assert!(refused.to_string().contains("hint: stop the other gateway"));
-    close(first).await;
+    fs::remove_file(directory.path().join("LOCK")).unwrap();
+    let refused = open(directory.path(), &clock).err();
+    assert!(
+        matches!(refused, Some(DatabaseOpenError::InUse { .. })),
+        "{refused:?}"
+    );
+    drop(first);
     assert!(open(directory.path(), &clock).is_ok());
 }
 
@@ -208,63 +206,48 @@ async fn filled() -> (tempfile::TempDir, PathBuf) {
             .await
             .unwrap();
     }
-    close(embedded).await;
-    let path = directory.path().join("hookgate.redb");
+    drop(embedded);
+    let path = directory.path().join("segments/0000000000.segment");
     (directory, path)
 }
 
 #[tokio::test]
-async fn a_file_that_is_gone_or_empty_is_an_error_and_never_a_new_database() {
-    let (directory, path) = filled().await;
+async fn a_file_that_is_gone_is_an_error_and_never_a_new_database() {
+    let (directory, segment) = filled().await;
     let clock = ManualClock::at(NOON);
-    fs::write(&path, b"").unwrap();
-    let empty = open(directory.path(), &clock).err().unwrap();
-    assert!(
-        matches!(empty, DatabaseOpenError::Missing { .. }),
-        "{empty}"
-    );
-    fs::remove_file(&path).unwrap();
-    let gone = open(directory.path(), &clock).err().unwrap();
-    assert!(matches!(gone, DatabaseOpenError::Missing { .. }), "{gone}");
-    assert!(!path.exists(), "nothing was made");
+    for path in [segment.with_file_name("CHECKPOINT"), segment] {
+        let whole = fs::read(&path).unwrap();
+        fs::remove_file(&path).unwrap();
+        let gone = open(directory.path(), &clock).err().unwrap();
+        assert!(matches!(gone, DatabaseOpenError::Missing { .. }), "{gone}");
+        assert!(!path.exists(), "nothing was made");
+        fs::write(&path, whole).unwrap();
+    }
 }
 
 #[tokio::test]
-async fn damage_is_an_error_or_leaves_every_message_as_it_was() {
+async fn damage_to_any_acknowledged_commit_is_an_error_and_changes_no_file() {
     let (directory, path) = filled().await;
     let clock = ManualClock::at(NOON);
+    // Opening the database removes the zeros after the last commit.
+    drop(open(directory.path(), &clock).unwrap());
     let whole = fs::read(&path).unwrap();
-    let expected = bodies(&open(directory.path(), &clock).unwrap());
-    let mut damaged = 0;
-    // Corrupt each page of the file in turn, as a machine crash or a failing disk could.
-    for start in (0..whole.len()).step_by(4096) {
-        let mut torn = whole.clone();
-        torn[start..start + 2048].fill(0xa5);
-        fs::write(&path, &torn).unwrap();
-        match open(directory.path(), &clock) {
-            Err(DatabaseOpenError::Damaged { .. }) => damaged += 1,
-            Err(other) => panic!("page {start}: {other}"),
-            Ok(embedded) => {
-                assert_eq!(bodies(&embedded), expected, "page {start}");
-                close(embedded).await;
-            }
+    let places = (0..whole.len()).step_by(211).chain([whole.len() - 1]);
+    for (at, is_truncated) in places.flat_map(|at| [(at, false), (at, true)]) {
+        let mut damaged = whole.clone();
+        match is_truncated {
+            true => damaged.truncate(at),
+            false => damaged[at] ^= 0x10,
         }
+        fs::write(&path, &damaged).unwrap();
+        match open(directory.path(), &clock).err() {
+            Some(DatabaseOpenError::Damaged { .. } | DatabaseOpenError::Behind { .. }) => {}
+            other => panic!("byte {at}: {other:?}"),
+        }
+        assert!(fs::read(&path).unwrap() == damaged, "byte {at}");
     }
-    assert!(damaged > 10, "{damaged}");
-    for length in [1, 4096, whole.len() / 2, whole.len() - 1] {
-        fs::write(&path, &whole[..length]).unwrap();
-        let refused = open(directory.path(), &clock).err().unwrap();
-        assert!(
-            matches!(refused, DatabaseOpenError::Damaged { .. }),
-            "{length}: {refused}"
-        );
-    }
-    fs::write(&path, b"not a database at all").unwrap();
-    let refused = open(directory.path(), &clock).err().unwrap().to_string();
-    assert!(
-        refused.contains("hint: its contents were not changed"),
-        "{refused}"
-    );
+    fs::write(&path, whole).unwrap();
+    assert_eq!(bodies(&open(directory.path(), &clock).unwrap()).len(), 100);
 }
 
 #[tokio::test]
@@ -274,7 +257,7 @@ async fn a_directory_of_another_format_or_that_is_a_file_is_refused() {
     fs::write(directory.path().join("FORMAT"), "something else").unwrap();
     let other = open(directory.path(), &clock).err().unwrap();
     assert!(other.to_string().contains("does not read"), "{other}");
-    let file = directory.path().join("hookgate.redb");
+    let file = directory.path().join("FORMAT");
     let refused = open(&file, &clock).err().unwrap().to_string();
     assert!(
         refused.contains("must name a directory, not a file"),
@@ -282,124 +265,36 @@ async fn a_directory_of_another_format_or_that_is_a_file_is_refused() {
     );
 }
 
-/// An in-memory storage backend that can simulate a full disk.
-#[derive(Debug, Clone)]
-struct Disk {
-    inner: Arc<InMemoryBackend>,
-    full: Arc<AtomicBool>,
-}
-
-impl Disk {
-    fn room(&self) -> io::Result<()> {
-        match self.full.load(Ordering::SeqCst) {
-            true => Err(io::Error::from(io::ErrorKind::StorageFull)),
-            false => Ok(()),
-        }
-    }
-}
-
-impl StorageBackend for Disk {
-    fn len(&self) -> io::Result<u64> {
-        self.inner.len()
-    }
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        self.inner.read(offset, out)
-    }
-    fn set_len(&self, len: u64) -> io::Result<()> {
-        self.room()?;
-        self.inner.set_len(len)
-    }
-    fn sync_data(&self) -> io::Result<()> {
-        self.room()?;
-        self.inner.sync_data()
-    }
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        self.room()?;
-        self.inner.write(offset, data)
-    }
-}
-
-impl Disk {
-    fn new() -> Self {
-        Self {
-            inner: Arc::default(),
-            full: Arc::default(),
-        }
-    }
-
-    fn open(&self) -> Result<OpenDatabase, DatabaseOpenError> {
-        let broken = |reason: String| DatabaseOpenError::Damaged {
-            path: "disk".into(),
-            reason,
-        };
-        let mut builder = Database::builder();
-        let opened = builder
-            .set_check_integrity_on_open(true)
-            .create_with_backend(self.clone());
-        let database = opened.map_err(|error| broken(error.to_string()))?;
-        file::make_tables(&database).map_err(|error| broken(error.to_string()))?;
-        let next = record::next_sequence(&database).map_err(|error| broken(error.to_string()))?;
-        Ok(OpenDatabase {
-            database,
-            next,
-            mark: None,
-        })
-    }
-
-    fn embedded(&self, clock: &Arc<ManualClock>) -> Embedded {
-        let (disk, clock): (_, SharedClock) = (self.clone(), Arc::<ManualClock>::clone(clock));
-        let opener = Box::new(move || disk.open());
-        Embedded::start(
-            self.open().unwrap(),
-            opener,
-            None,
-            clock,
-            WINDOW,
-            QueuePolicy::default(),
-        )
-        .unwrap()
-    }
-}
-
 #[tokio::test]
-async fn a_full_disk_refuses_until_there_is_room_and_loses_nothing() {
-    let (disk, clock) = (Disk::new(), ManualClock::at(NOON));
-    let embedded = disk.embedded(&clock);
-    embedded
-        .accept(acceptance("before", "b1", NOON))
-        .await
-        .unwrap();
+async fn after_a_failed_sync_nothing_is_acknowledged_and_a_retry_is_no_duplicate() {
+    for error in [ErrorKind::StorageFull, ErrorKind::Other] {
+        let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
+        let embedded = open(directory.path(), &clock).unwrap();
+        let accept = |key: &str| embedded.accept(acceptance(key, key, NOON));
+        accept("before").await.unwrap();
 
-    disk.full.store(true, Ordering::SeqCst);
-    let failed = embedded
-        .accept(acceptance("during", "b2", NOON))
-        .await
-        .unwrap_err();
-    assert!(matches!(failed, StoreError::Ambiguous(_)), "{failed}");
-    let refused = embedded
-        .accept(acceptance("during", "b2", NOON))
-        .await
-        .unwrap_err();
-    assert!(matches!(refused, StoreError::Refused(_)), "{refused}");
-    clock.advance(Duration::from_secs(2));
-    embedded
-        .accept(acceptance("during", "b2", NOON))
-        .await
-        .unwrap_err();
+        fail_syncs(directory.path(), Some(error));
+        let failed = accept("during").await.unwrap_err();
+        assert!(matches!(failed, StoreError::Ambiguous(_)), "{failed}");
+        for _ in 0..2 {
+            let refused = accept("during").await.unwrap_err();
+            assert!(matches!(refused, StoreError::Refused(_)), "{refused}");
+            clock.advance(Duration::from_secs(10));
+        }
 
-    disk.full.store(false, Ordering::SeqCst);
-    clock.advance(Duration::from_secs(2));
-    // The provider retries. The event is accepted now, or is a duplicate if the failed commit did reach the disk.
-    embedded
-        .accept(acceptance("during", "b2", NOON))
-        .await
-        .unwrap();
-    let again = embedded
-        .accept(acceptance("before", "b1", NOON))
-        .await
-        .unwrap();
-    assert!(matches!(again, AcceptResult::Duplicate(_)));
-    assert_eq!(bodies(&embedded), ["b1", "b2"]);
+        fail_syncs(directory.path(), None);
+        // The failed commit is still in the page cache, but may never reach the disk.
+        assert_eq!(accept("during").await.unwrap(), AcceptResult::New);
+        assert!(matches!(
+            accept("before").await,
+            Ok(AcceptResult::Duplicate(_))
+        ));
+        drop(embedded);
+        assert_eq!(
+            bodies(&open(directory.path(), &clock).unwrap()),
+            ["before", "during"]
+        );
+    }
 }
 
 fn request(key: &str) -> ClaimRequest {
@@ -438,7 +333,7 @@ async fn claims_of_an_earlier_boot_are_dead_and_what_was_settled_or_sent_is_not(
     let claim = acceptance("settled", "b", NOON).claim;
     let key = "settled".to_owned();
     embedded.settle(&Settlement { key, claim }).await.unwrap();
-    close(embedded).await;
+    drop(embedded);
 
     let embedded = open(directory.path(), &clock).unwrap();
     let settled = embedded.claim(&request("settled")).await.unwrap();
@@ -453,56 +348,15 @@ async fn claims_of_an_earlier_boot_are_dead_and_what_was_settled_or_sent_is_not(
 }
 
 #[tokio::test]
-async fn what_the_window_forgot_is_swept() {
+async fn a_claim_opens_a_database_again_that_an_error_closed() {
     let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
     let embedded = open(directory.path(), &clock).unwrap();
-    let remembered = || {
-        let database = embedded.database.load_full().unwrap();
-        record::remembered(&database).unwrap()
-    };
-    send(&embedded, "k1").await;
-    clock.advance(WINDOW / 2);
-    send(&embedded, "k2").await;
-    assert_eq!(remembered(), (2, 2));
-    clock.advance(WINDOW / 2);
-    send(&embedded, "k3").await;
-    assert_eq!(remembered(), (2, 2));
-}
-
-#[tokio::test]
-async fn sweeping_rests_only_once_nothing_expired_is_left() {
-    let (disk, clock) = (Disk::new(), ManualClock::at(NOON));
-    let embedded = disk.embedded(&clock);
-    let remembered = || {
-        let database = embedded.database.load_full().unwrap();
-        record::remembered(&database).unwrap().0
-    };
-    for n in 0..2 * batch::SWEEP {
-        send(&embedded, &format!("k{n}")).await;
-    }
-    clock.advance(WINDOW);
-    send(&embedded, "first").await;
-    assert_eq!(remembered(), batch::SWEEP as u64 + 1);
-    send(&embedded, "second").await;
-    assert_eq!(remembered(), 2);
-    // The previous sweep reached its limit, so it takes one more to see that nothing is left. Sweeping then pauses for
-    // a second.
-    send(&embedded, "third").await;
-    clock.advance(WINDOW);
-    send(&embedded, "fourth").await;
-    assert_eq!(remembered(), 1);
-}
-
-#[tokio::test]
-async fn a_claim_opens_a_database_again_that_an_error_closed() {
-    let (disk, clock) = (Disk::new(), ManualClock::at(NOON));
-    let embedded = disk.embedded(&clock);
-    disk.full.store(true, Ordering::SeqCst);
+    fail_syncs(directory.path(), Some(ErrorKind::Other));
     let failed = embedded.accept(acceptance("k", "b", NOON)).await;
     assert!(matches!(failed, Err(StoreError::Ambiguous(_))));
     let refused = embedded.claim(&request("k")).await.unwrap_err();
     assert!(matches!(refused, StoreError::Refused(_)), "{refused}");
-    disk.full.store(false, Ordering::SeqCst);
+    fail_syncs(directory.path(), None);
     clock.advance(Duration::from_secs(2));
     embedded.claim(&request("k")).await.unwrap();
 }
@@ -521,9 +375,9 @@ fn a_directory_is_tried_without_a_trace() {
         let hint = "hint: `store.path` must name a directory, not a file";
         assert!(refused.contains(hint), "{refused}");
     }
-    drop(file::open(&fresh).unwrap());
+    drop(open(&fresh, &ManualClock::at(NOON)).unwrap());
     assert_eq!(tried(&fresh), Ok(()));
-    fs::write(fresh.join("hookgate.redb"), "").unwrap();
+    fs::write(fresh.join("segments/CHECKPOINT"), "").unwrap();
     assert!(tried(&fresh).unwrap_err().contains("is missing, although"));
     fs::write(fresh.join("FORMAT"), "another").unwrap();
     assert!(tried(&fresh).unwrap_err().contains("does not read"));

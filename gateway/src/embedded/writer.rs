@@ -1,88 +1,102 @@
 //! The single writer thread. It collects pending requests into a batch, commits the batch with one sync, and then
 //! returns the results.
 //!
-//! After a failed commit the contents of the file are unknown. Every request in the batch therefore fails with an
-//! ambiguous error, and the database is reopened before the next batch. A panic in this thread aborts the process, and
-//! the next start checks the file.
+//! After a failed commit, the batch may or may not be on the disk. Each of its requests therefore fails with an ambiguous
+//! error, and the database is reopened before the next batch. A panic in this thread aborts the process, and the next
+//! start checks the files.
 
+mod relocation;
 mod space;
 
+use std::io;
 use std::iter::repeat_with;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use hookgate_process::clock::{Deadline, SharedClock, millis};
-use redb::{Database, Durability, WriteTransaction};
-use tokio::sync::mpsc;
+use hookgate_process::clock::{Deadline, SharedClock};
+use tokio::sync::mpsc::{self, error::TryRecvError};
 
-use super::batch::{BATCH, WriteBatch};
+use super::batch::WriteBatch;
 use super::consume::SharedQueues;
-use super::file::{OpenDatabase, SequenceFile};
+use super::error::DatabaseOpenError;
+use super::file::{DataDirectory, OpenDatabase};
 use super::processing::InFlightClaims;
-use super::record::{self, RecordError, Tables};
+use super::record::RecordError;
 use super::reserve::{DiskReserve, lacks_room};
-use super::{Opener, SharedDatabase, WriteOperation, WriteRequest, WriteResult};
+use super::sequence::SequenceFile;
+use super::storage::log::Log;
+use super::{SharedDatabase, WriteOperation, WriteRequest, WriteResult};
 use crate::failpoint;
 use crate::store::StoreError;
+use space::Maintenance;
 
+/// The maximum number of requests in one commit, and the size of its messages after which it takes no more.
+const BATCH: usize = 256;
+const BATCH_BYTES: u64 = 2 << 20;
 /// The cooldown before an unusable database is reopened.
 const REOPEN_AFTER: Duration = Duration::from_secs(1);
-/// How long the removal of expired records pauses after a sweep has removed all of them.
+/// How long the removal of expired messages pauses after all of them have been removed.
 const SWEEP_AFTER: Duration = Duration::from_secs(1);
+/// The longest time between two cleanups while requests arrive.
+const CLEAN_UP_AFTER: Duration = Duration::from_secs(5);
 
-pub(super) struct Writer {
-    pub(super) opener: Opener,
+/// What the writer has whether or not the database is open.
+pub(super) struct WriterContext {
     pub(super) database: SharedDatabase,
     pub(super) processing: Arc<InFlightClaims>,
     pub(super) queues: Arc<SharedQueues>,
     pub(super) clock: SharedClock,
-    /// How long a deduplication id is remembered.
-    pub(super) window: Duration,
-    /// The sequence number of the next message.
-    pub(super) next: u64,
-    /// The file to which `next` is written after each commit.
-    pub(super) mark: Option<SequenceFile>,
-    pub(super) closed: Option<ClosedState>,
-    /// The time until which the removal of expired records is paused.
-    pub(super) swept: Option<Deadline>,
+    /// How long a deduplication id is remembered, in milliseconds.
+    pub(super) window: u64,
     /// The reserved disk space, or `None` if consuming is disabled or the reserve could not be created.
     pub(super) reserve: Option<DiskReserve>,
-    pub(super) committed_at: Instant,
-    /// The time until which compaction is not retried after a failure.
-    pub(super) failed_compaction: Option<Deadline>,
+    pub(super) directory: DataDirectory,
+}
+
+pub(super) struct Writer {
+    maintenance: Maintenance,
+    log: Log,
+    mark: SequenceFile,
+    closed: Option<ClosedState>,
+    /// The time until which the removal of expired messages is paused.
+    swept: Option<Deadline>,
+    cleaned_up_at: Instant,
+    /// Declared last, so that the directory stays locked until the maintenance has stopped.
+    context: WriterContext,
 }
 
 /// The error that closed the database, and the cooldown before it is reopened.
-pub(super) struct ClosedState {
+struct ClosedState {
     reason: String,
-    rest: Deadline,
-}
-
-/// The effects of a transaction that has been written but not yet committed.
-struct UncommittedBatch {
-    results: Vec<WriteResult>,
-    /// The sequence number of the next message.
-    next: u64,
-    /// The keys of the claims that the transaction records as accepted.
-    accepted: Vec<String>,
-    /// True if the transaction removes all remaining expired records.
-    is_swept: bool,
+    cooldown: Option<Deadline>,
+    /// True if the segment has reached the process's limit on the size of a file.
+    needs_new_segment: bool,
 }
 
 impl Writer {
+    pub(super) fn new(context: WriterContext, opened: OpenDatabase) -> Self {
+        let (log, mark) = context.publish(opened);
+        let mut writer = Self {
+            maintenance: Maintenance::default(),
+            log,
+            mark,
+            closed: None,
+            swept: None,
+            cleaned_up_at: Instant::now(),
+            context,
+        };
+        writer.turn(Vec::new(), 0, true);
+        writer
+    }
+
     /// Starts the writer thread. It exits after the last sender has been dropped and all pending requests have been
     /// processed.
     pub(super) fn start(mut self, mut requests: mpsc::Receiver<WriteRequest>) -> JoinHandle<()> {
         let run = move || {
-            let written = catch_unwind(AssertUnwindSafe(|| {
-                while let Some(first) = requests.blocking_recv() {
-                    self.batch(first, &mut requests);
-                }
-                self.save_retention_clock(true);
-            }));
-            if written.is_err() {
+            if catch_unwind(AssertUnwindSafe(|| self.run(&mut requests))).is_err() {
                 tracing::error!(
                     "the embedded store's writer failed; the next start checks the file"
                 );
@@ -95,65 +109,97 @@ impl Writer {
             .expect("failed to spawn the embedded store's writer thread")
     }
 
-    fn batch(&mut self, first: WriteRequest, requests: &mut mpsc::Receiver<WriteRequest>) {
-        let mut batch = vec![first];
-        while batch.len() < BATCH
-            && let Ok(request) = requests.try_recv()
-        {
-            batch.push(request);
+    fn run(&mut self, requests: &mut mpsc::Receiver<WriteRequest>) {
+        loop {
+            let mut next = match requests.try_recv() {
+                Ok(request) => Some(request),
+                Err(TryRecvError::Empty) if self.maintenance.has_work() => None,
+                Err(_) => match requests.blocking_recv() {
+                    None => return self.save_counters(true),
+                    request => request,
+                },
+            };
+            let (mut batch, mut bytes) = (Vec::with_capacity(BATCH.min(requests.len() + 1)), 0);
+            let mut cleans_up = self.cleaned_up_at.elapsed() >= CLEAN_UP_AFTER;
+            while let Some(request) = next.take() {
+                bytes += request.ask.disk_space();
+                match request.ask {
+                    WriteOperation::Tidy => cleans_up = true,
+                    _ => batch.push(request),
+                }
+                if batch.len() < BATCH && bytes < BATCH_BYTES {
+                    next = requests.try_recv().ok();
+                }
+            }
+            self.turn(batch, bytes, cleans_up);
         }
-        let tidies = batch
-            .extract_if(.., |request| matches!(request.ask, WriteOperation::Tidy))
-            .count()
-            > 0;
+    }
+
+    /// Serves a batch that needs `bytes` of disk space, and does some maintenance. If the disk is too full, the reserved
+    /// space is available meanwhile.
+    fn turn(&mut self, batch: Vec<WriteRequest>, bytes: u64, cleans_up: bool) {
+        let is_full = self
+            .context
+            .reserve
+            .as_mut()
+            .is_some_and(|reserve| reserve.lend_if_full(bytes));
+        self.log.preallocates = !is_full;
+        if cleans_up {
+            self.cleaned_up_at = Instant::now();
+            self.context.queues.index().is_disk_full = is_full;
+            if let Some(reserve) = &mut self.context.reserve {
+                reserve.cover(self.context.queues.index().received_count());
+            }
+            self.save_counters(false);
+            self.maintenance.request_cleanup();
+            self.context
+                .queues
+                .stored_bytes
+                .store(self.log.stored_bytes(), Relaxed);
+        }
         if !batch.is_empty() {
-            let bytes = batch.iter().map(|request| request.ask.disk_space()).sum();
-            self.with_room(bytes, |writer, is_full| writer.serve(batch, is_full));
-            self.committed_at = Instant::now();
+            self.serve(batch, is_full);
         }
-        if tidies {
-            self.tidy(self.committed_at.elapsed());
-            self.save_retention_clock(false);
+        let WriterContext { queues, clock, .. } = &self.context;
+        if self.closed.is_none()
+            && let Err(error) = self.maintenance.step(&mut self.log, queues, clock, is_full)
+        {
+            self.close(&error.into(), is_full);
         }
-    }
-
-    /// Saves the retention clock in a transaction of its own, if messages are waiting and a save is due. This does not
-    /// count as activity that postpones a compaction.
-    fn save_retention_clock(&mut self, is_closing: bool) {
-        let Some(database) = self.database.load_full() else {
-            return;
-        };
-        let unsaved = {
-            let mut index = self.queues.index();
-            if index.bytes() == 0 || index.is_disk_full {
-                return;
-            }
-            index.tick(self.clock.monotonic());
-            index.retention.take_unsaved(is_closing)
-        };
-        let Some(reading) = unsaved else {
-            return;
-        };
-        let saved = record::change(&database, |tables| tables.set_retention_clock(reading));
-        drop(database);
-        if let Err(error) = saved {
-            tracing::error!(%error, "the running time that counts toward retention could not be saved");
-            self.close(error.to_string());
+        if let Some(reserve) = &mut self.context.reserve {
+            reserve.take_back();
         }
     }
 
-    fn serve(&mut self, batch: Vec<WriteRequest>, is_disk_full: bool) {
-        let database = match self.open() {
-            Ok(database) => database,
-            Err(reason) => {
-                let refused = || Err(StoreError::Refused(reason.clone()));
-                return answer(batch, repeat_with(refused));
-            }
-        };
-        match self.commit(&database, &batch, is_disk_full) {
+    /// Saves changed counters in a commit of their own. The retention clock matters only while messages are waiting.
+    fn save_counters(&mut self, is_closing: bool) {
+        let mut index = self.context.queues.index();
+        if self.closed.is_some() || index.is_disk_full {
+            return;
+        }
+        index.tick(self.context.clock.monotonic());
+        if !index.is_empty()
+            && let Some(reading) = index.retention.take_unsaved(is_closing)
+        {
+            self.log.counters.retention_clock = reading;
+        }
+        drop(index);
+        if let Err(error) = self.log.begin().and_then(|()| self.log.commit()) {
+            self.close(&error.into(), false);
+        }
+    }
+
+    fn serve(&mut self, batch: Vec<WriteRequest>, is_full: bool) {
+        if let Err(reason) = self.ensure_open() {
+            return answer(
+                batch,
+                repeat_with(|| Err(StoreError::Refused(reason.clone()))),
+            );
+        }
+        match self.commit(&batch, is_full) {
             Ok(results) => {
                 failpoint::here(failpoint::AFTER_COMMIT);
-                self.queues.changed.notify_waiters();
+                self.context.queues.changed.notify_waiters();
                 let results = results.into_iter().map(|done| match done {
                     WriteResult::DiskFull => Err(StoreError::Refused("the disk is full".into())),
                     done => Ok(done),
@@ -161,150 +207,139 @@ impl Writer {
                 answer(batch, results);
             }
             Err(error) => {
-                drop(database);
-                let reason = error.to_string();
-                tracing::error!(%error, "a commit failed; nothing of it was acknowledged");
-                self.close(reason.clone());
-                if let (RecordError::Database(redb::Error::Io(error)), Some(reserve)) =
-                    (&error, &mut self.reserve)
-                    && lacks_room(error)
-                    && !is_disk_full
-                {
-                    // Reject new events for a while. That makes it safe to skip the reopen cooldown, so that consumers
-                    // do not have to wait.
-                    reserve.refused(&self.clock);
-                    self.closed = None;
-                }
-                let lost = || Err(StoreError::Ambiguous(reason.clone()));
-                answer(batch, repeat_with(lost));
+                self.close(&error, is_full);
+                answer(
+                    batch,
+                    repeat_with(|| Err(StoreError::Ambiguous(error.to_string()))),
+                );
             }
         }
     }
 
-    /// Returns the database. If it was closed after an error and the cooldown has passed, reopens it first.
-    fn open(&mut self) -> Result<Arc<Database>, String> {
-        if let Some(database) = self.database.load_full() {
-            return Ok(database);
-        }
-        if let Some(closed) = self
-            .closed
-            .as_ref()
-            .filter(|closed| closed.rest.is_running())
-        {
+    /// Reopens the database if it was closed after an error and the cooldown has passed.
+    fn ensure_open(&mut self) -> Result<(), String> {
+        let Some(closed) = &mut self.closed else {
+            return Ok(());
+        };
+        if closed.cooldown.as_ref().is_some_and(Deadline::is_running) {
             return Err(format!(
                 "the database is closed after an error: {}",
                 closed.reason
             ));
         }
-        match (self.opener)() {
-            Ok(OpenDatabase {
-                database,
-                next,
-                mark,
-            }) => {
-                if let Err(error) = self.queues.load(&database, &self.clock) {
-                    tracing::error!(%error, "the queue cannot be reloaded after reopening the database");
-                    self.close(error.to_string());
-                    return Err(error.to_string());
-                }
+        let reopen = || -> Result<_, DatabaseOpenError> {
+            self.log.truncate()?;
+            let mut opened = self.context.directory.reopen()?;
+            if closed.needs_new_segment {
+                opened.log.seal()?;
+            }
+            Ok(opened)
+        };
+        match reopen() {
+            Ok(opened) => {
                 tracing::warn!("the database is open again");
-                (self.next, self.mark, self.closed) = (next, mark, None);
-                let database = Arc::new(database);
-                self.database.store(Some(Arc::clone(&database)));
-                Ok(database)
+                (self.log, self.mark) = self.context.publish(opened);
+                self.log.preallocates = false;
+                self.closed = None;
+                Ok(())
             }
             Err(error) => {
                 tracing::error!(%error, "the database cannot be opened again");
-                self.close(error.to_string());
+                closed.cooldown = Some(Deadline::start(&self.context.clock, REOPEN_AFTER));
+                closed.reason = error.to_string();
                 Err(error.to_string())
             }
         }
     }
 
-    fn close(&mut self, reason: String) {
-        self.database.store(None);
-        self.closed = Some(ClosedState {
-            reason,
-            rest: Deadline::start(&self.clock, REOPEN_AFTER),
-        });
+    fn close(&mut self, error: &RecordError, is_full: bool) {
+        let WriterContext {
+            database,
+            reserve,
+            clock,
+            ..
+        } = &mut self.context;
+        database.store(None);
+        // The process may stop before it reopens the database, which tries this again.
+        let _ = self.log.truncate();
+        tracing::error!(%error, "a commit failed; nothing of it was acknowledged");
+        self.maintenance = Maintenance::default();
+        let mut closed = ClosedState {
+            reason: error.to_string(),
+            cooldown: Some(Deadline::start(clock, REOPEN_AFTER)),
+            needs_new_segment: false,
+        };
+        if let RecordError::File(error) = error {
+            closed.needs_new_segment = error.reason.kind() == io::ErrorKind::FileTooLarge;
+            if let Some(reserve) = reserve
+                .as_mut()
+                .filter(|_| lacks_room(&error.reason) && !is_full)
+            {
+                // Reject new events for a while. That makes it safe to skip the cooldown, so that consumers do not wait.
+                reserve.refused(clock);
+                closed.cooldown = None;
+            }
+        }
+        self.closed = Some(closed);
     }
 
     fn commit(
         &mut self,
-        database: &Database,
         requests: &[WriteRequest],
-        is_disk_full: bool,
+        is_full: bool,
     ) -> Result<Vec<WriteResult>, RecordError> {
         failpoint::here(failpoint::BEFORE_COMMIT);
-        let mut transaction = database.begin_write()?;
-        // `set_durability` fails only where a savepoint is in use.
-        let _ = transaction.set_durability(Durability::Immediate);
-        let UncommittedBatch {
-            results,
-            next,
-            accepted,
-            is_swept,
-        } = self.write(&transaction, requests, is_disk_full)?;
-        failpoint::here(failpoint::INSIDE_COMMIT);
-        transaction.commit()?;
-        // Remove the in-memory claims only after the commit. A claim request reads the database and then the in-memory
-        // table, and must find the event in at least one of them.
-        for key in accepted {
-            self.processing.remove(&key);
-        }
-        if is_swept {
-            self.swept = Some(Deadline::start(&self.clock, SWEEP_AFTER));
-        }
-        if next != self.next {
-            self.next = next;
-            if let Some(Err(error)) = self.mark.as_ref().map(|mark| mark.set(next)) {
-                tracing::warn!(%error, "the last sequence number could not be written to the SEQUENCE file");
-            }
-        }
-        Ok(results)
-    }
-
-    fn write(
-        &self,
-        transaction: &WriteTransaction,
-        requests: &[WriteRequest],
-        is_disk_full: bool,
-    ) -> Result<UncommittedBatch, RecordError> {
-        let mut tables = Tables::open(transaction)?;
-        let mut index = self.queues.index();
-        index.is_disk_full = is_disk_full;
-        index.tick(self.clock.monotonic());
+        self.log.begin()?;
+        let (context, before) = (&self.context, self.log.end().counters);
+        let mut index = context.queues.index();
+        index.is_disk_full = is_full;
+        index.tick(context.clock.monotonic());
         let mut batch = WriteBatch {
-            tables: &mut tables,
-            processing: &self.processing,
+            log: &mut self.log,
+            processing: &context.processing,
             index: &mut index,
-            now: self.clock.wall_ms(),
-            window: millis(self.window),
-            next: self.next,
+            now: context.clock.wall_ms(),
+            window: context.window,
             accepted: Vec::new(),
         };
         let results = requests.iter().map(|request| batch.ask(&request.ask));
         let results = results.collect::<Result<_, _>>()?;
-        let rests = self.swept.as_ref().is_some_and(Deadline::is_running);
-        let is_swept = !rests && !batch.sweep()?;
-        let WriteBatch { next, accepted, .. } = batch;
-        if next != self.next {
-            tables.set_next_sequence(next)?;
+        if !self.swept.as_ref().is_some_and(Deadline::is_running) && !batch.sweep() {
+            self.swept = Some(Deadline::start(&context.clock, SWEEP_AFTER));
         }
+        let accepted = batch.accepted;
         // A new message is saved together with the clock, so that its reading is never ahead of the saved one.
-        if let Some(reading) = index.retention.take_unsaved(next != self.next) {
-            tables.set_retention_clock(reading)?;
+        if let Some(reading) = index.retention.take_unsaved(self.log.uncommitted() > 0) {
+            self.log.counters.retention_clock = reading;
         }
-        let stored = tables.stored(index.bytes())?;
-        if stored.now > stored.peak {
-            tables.set_peak(stored.now)?;
+        drop(index);
+        failpoint::here(failpoint::INSIDE_COMMIT);
+        self.log.commit()?;
+        // Remove the in-memory claims only after the commit. A claim request reads the database and then the in-memory
+        // table, and must find the event in at least one of them.
+        for key in accepted {
+            context.processing.remove(key);
         }
-        Ok(UncommittedBatch {
-            results,
-            next,
-            accepted,
-            is_swept,
-        })
+        if self.log.counters != before
+            && let Err(error) = self.mark.set(self.log.counters)
+        {
+            tracing::warn!(%error, "the last sequence number could not be written to the SEQUENCE file");
+        }
+        Ok(results)
+    }
+}
+
+impl WriterContext {
+    /// Makes a newly opened database available to readers.
+    fn publish(&self, opened: OpenDatabase) -> (Log, SequenceFile) {
+        let OpenDatabase {
+            mut log,
+            queues,
+            mark,
+        } = opened;
+        self.queues.load(queues, &mut log.counters, &self.clock);
+        self.database.store(Some(Arc::clone(&log.database)));
+        (log, mark)
     }
 }
 

@@ -254,8 +254,12 @@ impl Backends {
         self.consumed().or_else(|| self.store.database().cloned())
     }
 
-    /// Updates the metrics of the embedded queues.
+    /// Updates the metrics of the embedded database and its queues.
     pub(crate) fn tell_state(&self, telemetry: &Telemetry) {
+        if let Some((bytes, failures)) = self.embedded().map(|embedded| embedded.storage_figures())
+        {
+            telemetry.storage(bytes, failures);
+        }
         if let Some(embedded) = self.consumed() {
             let [events, dead] = QueueId::ALL.map(|queue| embedded.state(queue));
             telemetry.queue_depth(events.depth);

@@ -1,5 +1,6 @@
 //! The metrics of the embedded queues and their consumers.
 
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use prometheus_client::encoding::EncodeLabelSet;
@@ -29,6 +30,8 @@ pub(super) struct ConsumerMetrics {
     oldest: Family<QueueLabels, Gauge>,
     dead: Gauge,
     disk_full: Gauge,
+    storage: Gauge,
+    maintenance_failures: Counter,
 }
 
 impl ConsumerMetrics {
@@ -59,6 +62,17 @@ impl ConsumerMetrics {
             "1 while the embedded queue rejects new events to reserve the remaining disk space for consumers",
             self.disk_full.clone(),
         );
+        to.register_with_unit(
+            "storage",
+            "Size of the files that the embedded database needs, as of its last cleanup",
+            Unit::Bytes,
+            self.storage.clone(),
+        );
+        to.register(
+            "storage_maintenance_failures",
+            "Failed attempts of the embedded database to free disk space or memory. They lose no data, and are repeated",
+            self.maintenance_failures.clone(),
+        );
     }
 }
 
@@ -87,6 +101,18 @@ impl Telemetry {
     /// Records whether the embedded queue's disk is full.
     pub fn disk_full(&self, is_full: bool) {
         self.consumers.disk_full.set(is_full.into());
+    }
+
+    /// Records the size of the embedded database, and the total number of its failed maintenance steps.
+    pub fn storage(&self, bytes: u64, failures: u64) {
+        let metrics = &self.consumers;
+        metrics
+            .storage
+            .set(i64::try_from(bytes).unwrap_or(i64::MAX));
+        metrics
+            .maintenance_failures
+            .inner()
+            .fetch_max(failures, Relaxed);
     }
 
     /// Records the age of the oldest message in an embedded queue and, if given, the number of dead letters.

@@ -90,10 +90,15 @@ impl Machine {
     /// Returns the contents of all files of both stores.
     fn files(&self) -> BTreeMap<PathBuf, Vec<u8>> {
         let mut files = BTreeMap::new();
-        for store in ["data", "parking"] {
-            for entry in fs::read_dir(self.path(store)).expect("a store") {
+        let mut directories = vec![self.path("data"), self.path("parking")];
+        while let Some(directory) = directories.pop() {
+            for entry in fs::read_dir(directory).expect("a directory") {
                 let path = entry.expect("an entry").path();
-                files.insert(path.clone(), fs::read(path).expect("a file"));
+                if path.is_dir() {
+                    directories.push(path);
+                } else {
+                    files.insert(path.clone(), fs::read(path).expect("a file"));
+                }
             }
         }
         files

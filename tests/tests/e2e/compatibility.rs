@@ -6,6 +6,7 @@
 
 mod deployment;
 mod items;
+pub mod migration;
 mod record;
 mod surface;
 mod upgrade;
@@ -55,16 +56,14 @@ fn holds(now: &Value, before: &Value) -> bool {
     fields.all(|(name, value)| now[name] == *value)
 }
 
-async fn opens_whole(left: &str) {
-    let (_directory, release) = release();
-    std::fs::rename(release.join(left).join("data"), release.join("data")).expect("a move");
+/// Checks that a gateway has the messages and claims that `fixtures` lists, followed by `added` other messages.
+async fn assert_whole(gateway: &Gateway, fixtures: &Path, added: usize) {
     let (events, deliveries) = (
-        read(&release.join(left).join("events.json")),
-        read(&release.join(left).join("deliveries.json")),
+        read(&fixtures.join("events.json")),
+        read(&fixtures.join("deliveries.json")),
     );
-    let gateway = Gateway::start(&release, &[]).await.expect("it starts");
     let now = gateway.events().await.expect("its events");
-    assert_eq!(now.len(), events.len());
+    assert_eq!(now.len(), events.len() + added);
     for (now, before) in now.iter().zip(&events) {
         assert!(holds(now, before), "{now}\nwas {before}");
     }
@@ -86,6 +85,14 @@ async fn opens_whole(left: &str) {
         assert_eq!((answer.status, answer.duplicate), (200, true), "{delivery}");
         assert_eq!(answer.body, first, "{delivery}");
     }
+}
+
+async fn opens_whole(left: &str) {
+    let (_directory, release) = release();
+    std::fs::rename(release.join(left).join("data"), release.join("data")).expect("a move");
+    let gateway = Gateway::start(&release, &[]).await.expect("it starts");
+    let now = gateway.events().await.expect("its events");
+    assert_whole(&gateway, &release.join(left), 0).await;
     gateway.terminate().await.expect("it ends");
     let gateway = Gateway::start(&release, &[])
         .await

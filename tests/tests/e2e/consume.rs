@@ -7,6 +7,7 @@ pub mod documented;
 mod keys;
 mod limits;
 mod python;
+mod reclaim;
 mod refusals;
 mod restarts;
 

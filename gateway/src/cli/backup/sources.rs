@@ -14,7 +14,9 @@ use crate::backup::stopped::{self, StoppedStore, StoreLock};
 use crate::backup::store::BackupStore;
 use crate::cli::admin_client::{AdminAddress, AdminClient, AdminClientError, runtime};
 use crate::config::Settings;
-use crate::http::admin::backup::{INCLUDED_HEADER, MEDIA_TYPE, OMITTED_HEADER, PATH};
+use crate::http::admin::backup::{
+    EARLIER_MEDIA_TYPE, INCLUDED_HEADER, MEDIA_TYPE, OMITTED_HEADER, PATH,
+};
 use crate::http::client::download::Download;
 
 /// The maximum number of bytes of an error response that are printed.
@@ -88,7 +90,10 @@ fn ask_owner(
     admin: &AdminAddress,
 ) -> Result<BackupSource, AdminClientError> {
     let in_use = |cause: String| BackupError::InUse {
-        path: directory.join(store.file()),
+        path: match store {
+            BackupStore::Data => directory.to_owned(),
+            BackupStore::Parking => directory.join(store.file()),
+        },
         cause,
     };
     let download = match store {
@@ -113,7 +118,9 @@ fn request(client: &AdminClient) -> Result<Download, AdminClientError> {
     let mut download = Download::start(runtime()?, client.token.as_ref(), client.address, PATH)?;
     let (status, headers) = (download.head.status, &download.head.headers);
     let media_type = headers.get(header::CONTENT_TYPE);
-    if status == StatusCode::OK && media_type.is_some_and(|found| found == MEDIA_TYPE) {
+    if status == StatusCode::OK
+        && media_type.is_some_and(|found| found == MEDIA_TYPE || found == EARLIER_MEDIA_TYPE)
+    {
         return Ok(download);
     }
     let reason = if [StatusCode::OK, StatusCode::NOT_FOUND].contains(&status) {

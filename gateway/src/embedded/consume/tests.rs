@@ -6,8 +6,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::*;
 use crate::delivery::Message;
+use crate::queue::EventQueue;
 use crate::queue::consume::MoveStatus;
-use crate::queue::{Browse as _, EventQueue};
 use crate::testing::NOON;
 
 fn open(directory: &Path, clock: &Arc<ManualClock>) -> Embedded {
@@ -312,47 +312,6 @@ async fn receipts_of_deleted_and_purged_messages_end_with_their_visibility() {
             assert_eq!(delete(&embedded, &taken[1]).await, expected, "{round}");
             clock.advance(Duration::from_secs(30));
         }
-        let read = embedded.database().await.unwrap().begin_read().unwrap();
-        let rows = read.open_table(record::RECEIVED).unwrap();
-        assert!(rows.first().unwrap().is_none(), "{round}");
-    }
-}
-
-#[tokio::test]
-async fn the_file_shrinks_once_most_is_consumed_and_keeps_the_rest() {
-    for restarts in [false, true] {
-        let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
-        let size = || {
-            directory
-                .path()
-                .join("hookgate.redb")
-                .metadata()
-                .unwrap()
-                .len()
-        };
-        let mut embedded = open(directory.path(), &clock);
-        for n in 0..=100 {
-            send_body(&embedded, &n.to_string(), "a", "b".repeat(200_000)).await;
-        }
-        for _ in 0..10 {
-            for taken in receive(&embedded, QueueId::Events).await {
-                assert_eq!(delete(&embedded, &taken).await, Ok(()));
-            }
-        }
-        let last = receive(&embedded, QueueId::Events).await.remove(0);
-        assert!(size() > 20_000_000, "{}", size());
-        if restarts {
-            drop(embedded);
-            embedded = open(directory.path(), &clock);
-        }
-        let began = Instant::now();
-        while size() > 2_000_000 {
-            assert!(!restarts && began.elapsed().as_secs() < 30, "{}", size());
-            embedded.tidy();
-            assert_eq!(embedded.count().unwrap(), 1, "a look waits for it");
-        }
-        assert_eq!(embedded.list(0, 10).unwrap()[0], last.held);
-        assert_eq!(delete(&embedded, &last).await, Ok(()));
     }
 }
 
@@ -406,8 +365,9 @@ async fn the_running_time_of_an_idle_gateway_survives_a_kill() {
 
     // A copy of the open database is what a kill leaves behind.
     let killed = tempfile::tempdir().unwrap();
-    for name in ["FORMAT", "SEQUENCE", "hookgate.redb"] {
-        std::fs::copy(directory.path().join(name), killed.path().join(name)).unwrap();
+    std::fs::create_dir(killed.path().join("segments")).unwrap();
+    for name in crate::embedded::snapshot::stored_files(directory.path()).unwrap() {
+        std::fs::copy(directory.path().join(&name), killed.path().join(&name)).unwrap();
     }
     clock.advance(2 * HOUR);
     let restarted = open(killed.path(), &clock);

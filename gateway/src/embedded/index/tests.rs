@@ -1,3 +1,6 @@
+use std::collections::BTreeSet;
+
+use super::message::GroupId;
 use super::*;
 
 use crate::testing::NOON;
@@ -13,12 +16,12 @@ fn index() -> MessageIndex {
 fn filled(groups: &[&str]) -> MessageIndex {
     let mut index = index();
     for (n, group) in groups.iter().enumerate() {
-        let entry = MessageState {
-            group: (*group).into(),
-            since: NOON,
-            ..MessageState::default()
+        let entry = IndexEntry {
+            group: GroupId::named(group),
+            sent_at: NOON,
+            ..IndexEntry::default()
         };
-        index.add(QueueId::Events, n as u64 + 1, entry, NOON);
+        index.add(QueueId::Events, n as u64 + 1, entry);
     }
     index
 }
@@ -29,11 +32,16 @@ fn pick(index: &mut MessageIndex, max: usize, now: u64) -> Vec<(u64, ReceiptHand
         let handle = ReceiptHandle {
             queue: QueueId::Events,
             sequence,
-            nonce: entry.nonce,
+            nonce: entry.receive.nonce,
         };
         (sequence, handle)
     };
     picked.given.into_iter().map(handle).collect()
+}
+
+/// Returns whether the message was still in the queue.
+fn delete(index: &mut MessageIndex, handle: ReceiptHandle, now: u64) -> Result<bool, HandleError> {
+    index.delete(handle, now).map(|state| state.is_some())
 }
 
 fn sequences(picked: &[(u64, ReceiptHandle)]) -> Vec<u64> {
@@ -47,9 +55,9 @@ fn a_group_with_a_message_in_flight_gives_out_nothing_and_the_others_do() {
     assert_eq!(sequences(&first), [1, 3], "as many of one group as fit");
     assert_eq!(sequences(&pick(&mut index, 10, NOON)), [2, 4]);
     assert!(pick(&mut index, 10, NOON).is_empty());
-    assert_eq!(index.delete(first[0].1, NOON), Ok(true));
+    assert_eq!(delete(&mut index, first[0].1, NOON), Ok(true));
     assert!(pick(&mut index, 10, NOON).is_empty(), "3 is in flight");
-    assert_eq!(index.delete(first[1].1, NOON), Ok(true));
+    assert_eq!(delete(&mut index, first[1].1, NOON), Ok(true));
     assert_eq!(sequences(&pick(&mut index, 10, NOON)), [5]);
 }
 
@@ -67,15 +75,19 @@ fn a_handle_ends_with_its_visibility_and_with_the_next_receive() {
     let mut index = filled(&["a"]);
     let first = pick(&mut index, 1, NOON)[0].1;
     let late = NOON + 1_000;
-    assert_eq!(index.delete(first, late), Err(HandleError::Expired));
+    assert_eq!(delete(&mut index, first, late), Err(HandleError::Expired));
     let second = pick(&mut index, 1, late)[0].1;
-    assert_eq!(index.delete(first, late), Err(HandleError::Expired));
+    assert_eq!(delete(&mut index, first, late), Err(HandleError::Expired));
     assert_eq!(
         index.hide(first, 10, late).map(drop),
         Err(HandleError::Expired)
     );
-    assert_eq!(index.delete(second, late), Ok(true));
-    assert_eq!(index.delete(second, late), Ok(false), "it is gone already");
+    assert_eq!(delete(&mut index, second, late), Ok(true));
+    assert_eq!(
+        delete(&mut index, second, late),
+        Ok(false),
+        "it is gone already"
+    );
 }
 
 #[test]
@@ -108,7 +120,14 @@ fn an_attempt_asked_again_is_given_the_same_while_nothing_changed() {
         let picked = index.pick(QueueId::Events, (1, None), 1_000, Some("try"), now);
         let given = picked.given.into_iter();
         given
-            .map(|(sequence, entry)| (sequence, entry.nonce, entry.receives, entry.hidden_until))
+            .map(|(sequence, entry)| {
+                (
+                    sequence,
+                    entry.receive.nonce,
+                    entry.receive.receives,
+                    entry.receive.hidden_until,
+                )
+            })
             .collect::<Vec<_>>()
     };
     let first = asked(&mut index, NOON);
@@ -120,7 +139,7 @@ fn an_attempt_asked_again_is_given_the_same_while_nothing_changed() {
         sequence: first[0].0,
         nonce: first[0].1,
     };
-    assert_eq!(index.delete(handle, NOON + 500), Ok(true));
+    assert_eq!(delete(&mut index, handle, NOON + 500), Ok(true));
     assert_eq!(asked(&mut index, NOON + 500)[0].0, 2, "another receive");
 }
 
@@ -136,7 +155,7 @@ fn retention_takes_what_nobody_holds_from_the_front() {
     let early = index.expire(QueueId::Events, 10, NOON + kept - 1);
     assert!(early.is_empty(), "{early:?}");
     assert_eq!(index.expire(QueueId::Events, 10, NOON + kept), [2]);
-    assert_eq!(index.delete(handle, NOON + kept), Ok(true));
+    assert_eq!(delete(&mut index, handle, NOON + kept), Ok(true));
     let state = index.state(QueueId::Events, NOON + kept);
     assert_eq!(state, QueueState::default());
 }
@@ -148,7 +167,8 @@ fn a_queue_is_purged_once_a_minute() {
     assert!(index.may_purge(QueueId::Events, NOON));
     assert!(!index.may_purge(QueueId::Events, NOON + 59_999));
     assert!(index.may_purge(QueueId::Events, NOON + 60_000));
-    assert_eq!(index.purge(QueueId::Events, 2, 10, NOON), [1]);
+    let purged = index.purge(QueueId::Events, 2, 10);
+    assert!(matches!(purged[..], [(1, _)]), "{purged:?}");
     assert_eq!(index.state(QueueId::Events, NOON).depth.total(), 1);
 }
 
@@ -187,17 +207,17 @@ fn tenants_take_turns_however_many_messages_each_has() {
     let (mut index, [big, small, tiny]) = (index(), ["big", "small", "tiny"].map(TenantId::named));
     let tenants = [[big; 100].as_slice(), &[small, small, tiny]].concat();
     for (sequence, tenant) in (0..).zip(&tenants) {
-        let entry = MessageState {
-            group: sequence.to_string().into(),
+        let entry = IndexEntry {
+            group: GroupId::named(&sequence.to_string()),
             tenant: *tenant,
-            ..MessageState::default()
+            ..IndexEntry::default()
         };
-        index.add(QueueId::Events, sequence, entry, NOON);
+        index.add(QueueId::Events, sequence, entry);
     }
     let mut picked: Vec<_> = (0..6).flat_map(|_| pick(&mut index, 1, NOON)).collect();
     picked.sort_by_key(|(sequence, _)| *sequence);
     assert_eq!(sequences(&picked), [0, 1, 2, 100, 101, 102]);
-    assert_eq!(index.delete(picked[5].1, NOON), Ok(true));
+    assert_eq!(delete(&mut index, picked[5].1, NOON), Ok(true));
     let depths: BTreeSet<_> = index.depth_by_tenant().into_iter().collect();
     assert_eq!(depths, [(big, 100), (small, 2)].into());
     // Messages from before the limits began do not count.
@@ -209,12 +229,12 @@ fn tenants_take_turns_however_many_messages_each_has() {
 fn checking_for_messages_uses_up_no_turn() {
     let mut index = index();
     for (sequence, tenant) in (0..).zip([["big"; 50].as_slice(), &["small"; 20]].concat()) {
-        let entry = MessageState {
-            group: sequence.to_string().into(),
+        let entry = IndexEntry {
+            group: GroupId::named(&sequence.to_string()),
             tenant: TenantId::named(tenant),
-            ..MessageState::default()
+            ..IndexEntry::default()
         };
-        index.add(QueueId::Events, sequence, entry, NOON);
+        index.add(QueueId::Events, sequence, entry);
     }
     let picked = (0..8).flat_map(|_| {
         assert!(index.is_ready(QueueId::Events, None, NOON).0);

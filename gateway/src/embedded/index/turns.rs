@@ -3,16 +3,18 @@
 //! The turns alternate between two rules. Round robin guarantees every tenant a share. That share is small while many
 //! tenants send bursts, so every second turn goes to the tenant with the fewest receivable groups.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 
+use super::map::{lowest, split};
 use crate::queue::TenantId;
 
 /// The groups that have a receivable message. Each is identified by the sequence number of the first such message.
 #[derive(Default)]
 pub(super) struct ReadyGroups {
-    groups: BTreeSet<(TenantId, u64)>,
+    /// The sequence numbers of each tenant, as bitmaps that are not empty.
+    groups: BTreeMap<(TenantId, u64), u64>,
     /// The number of groups of each tenant that has any.
-    counts: HashMap<TenantId, usize>,
+    counts: BTreeMap<TenantId, usize>,
     by_count: BTreeSet<(usize, TenantId)>,
     /// The tenant that round robin has served last.
     served: TenantId,
@@ -20,25 +22,31 @@ pub(super) struct ReadyGroups {
 }
 
 impl ReadyGroups {
-    /// Records that the first receivable message of a tenant's group has changed from `before` to `after`.
-    pub fn update(&mut self, tenant: TenantId, before: Option<u64>, after: Option<u64>) {
-        if before == after {
-            return;
+    /// Adds a group, unless it is present.
+    pub fn insert(&mut self, tenant: TenantId, first: u64) {
+        let (number, bit) = split(first);
+        let bits = self.groups.entry((tenant, number)).or_default();
+        if *bits & bit == 0 {
+            *bits |= bit;
+            self.recount(tenant, 1);
         }
-        if let Some(first) = before {
-            self.groups.remove(&(tenant, first));
+    }
+
+    /// Removes a group, if it is present.
+    pub fn remove(&mut self, tenant: TenantId, first: u64) {
+        let (number, bit) = split(first);
+        match self.groups.get_mut(&(tenant, number)) {
+            Some(bits) if *bits == bit => drop(self.groups.remove(&(tenant, number))),
+            Some(bits) if *bits & bit != 0 => *bits &= !bit,
+            _ => return,
         }
-        self.groups.extend(after.map(|first| (tenant, first)));
-        if before.is_some() == after.is_some() {
-            return;
-        }
+        self.recount(tenant, -1);
+    }
+
+    fn recount(&mut self, tenant: TenantId, change: isize) {
         let count = self.counts.entry(tenant).or_default();
         self.by_count.remove(&(*count, tenant));
-        *count = if after.is_some() {
-            *count + 1
-        } else {
-            *count - 1
-        };
+        *count = count.saturating_add_signed(change);
         match *count {
             0 => drop(self.counts.remove(&tenant)),
             count => drop(self.by_count.insert((count, tenant))),
@@ -54,12 +62,13 @@ impl ReadyGroups {
         let (_, shortest) = *self.by_count.first()?;
         self.was_round_robin = !self.was_round_robin;
         if !self.was_round_robin {
-            return Some(self.groups.range((shortest, 0)..).next()?.1);
+            let ((_, number), bits) = self.groups.range((shortest, 0)..).next()?;
+            return Some(lowest(*number, *bits));
         }
         let mut later = self.groups.range((self.served, u64::MAX)..);
-        let (tenant, first) = *later.next().or(self.groups.first())?;
-        self.served = tenant;
-        Some(first)
+        let ((tenant, number), bits) = later.next().or(self.groups.first_key_value())?;
+        self.served = *tenant;
+        Some(lowest(*number, *bits))
     }
 }
 
@@ -73,14 +82,14 @@ mod tests {
         let (mut ready, mut owners) = (ReadyGroups::default(), Vec::new());
         for (index, count) in groups.iter().enumerate() {
             for _ in 0..*count {
-                ready.update(tenant(index), None, Some(owners.len() as u64));
+                ready.insert(tenant(index), owners.len() as u64);
                 owners.push(index);
             }
         }
         let take = || {
             let first = ready.take_turn()?;
             let index = owners[usize::try_from(first).unwrap()];
-            ready.update(tenant(index), Some(first), None);
+            ready.remove(tenant(index), first);
             Some(index)
         };
         std::iter::from_fn(take).take(turns).collect()

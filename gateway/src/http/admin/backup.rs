@@ -27,7 +27,10 @@ use crate::http::activity::StreamedResponse;
 pub const PATH: &str = "/backup";
 
 /// The media type of the stream. Its version must change whenever the encoding does.
-pub const MEDIA_TYPE: &str = "application/vnd.hookgate.backup.v1";
+pub const MEDIA_TYPE: &str = "application/vnd.hookgate.backup.v2";
+
+/// The media type that earlier releases send. That encoding lacks only the records for files.
+pub const EARLIER_MEDIA_TYPE: &str = "application/vnd.hookgate.backup.v1";
 
 /// The response header that names a store in the stream. It is repeated for each store.
 pub const INCLUDED_HEADER: &str = "hookgate-included";

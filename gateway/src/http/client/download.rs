@@ -18,7 +18,7 @@ use tokio::time::timeout;
 
 use super::{ClientError, ListenerKind, SendError, answer_error, connect, with_token};
 
-/// How long the listener may send nothing. A backup starts only after a running compaction has ended.
+/// How long the listener may send nothing. A gateway of an earlier release first finishes compacting its database.
 const SILENCE: Duration = Duration::from_secs(300);
 
 /// A response whose body is read as it arrives.

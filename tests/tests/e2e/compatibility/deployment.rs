@@ -18,10 +18,11 @@ use crate::remote::site::stand_in;
 use crate::worker::create_table;
 use crate::world;
 
-const ORDERS_SECRET: &str = "the secret of the source acme/orders";
-const SECRETS: [(&str, &str); 3] = [
+pub const QUEUE_SECRET: &str = "the-secret-of-the-queue-access-key";
+pub const ORDERS_SECRET: &str = "the secret of the source acme/orders";
+pub const SECRETS: [(&str, &str); 3] = [
     ("ORDERS_SECRET", ORDERS_SECRET),
-    ("QUEUE_SECRET", "the-secret-of-the-queue-access-key"),
+    ("QUEUE_SECRET", QUEUE_SECRET),
     ("SIGNING_SECRET", "the-secret-that-signs-requests"),
 ];
 

@@ -1,14 +1,11 @@
 //! Tests the embedded queue's depth, high and low water marks, and retention: when each limit takes effect and where an
 //! operator can see it.
 
-use std::path::Path;
-
-use redb::{ReadableTable as _, TableDefinition};
 use serde_json::{Value, json};
 
 use super::client::code;
 use super::{Consumed, LISTEN, configured, hookgate};
-use crate::compatibility::{RELEASE, copy};
+use crate::compatibility::migration::old_directory;
 use crate::world::until;
 
 const MARKS: &str = "[queue.pressure]\nhigh_water = 3\nlow_water = 2\npoll = \"50ms\"\n";
@@ -128,35 +125,6 @@ async fn check_says_what_becomes_of_messages() {
         let (code, said, _) = hookgate(&directory, "check").await;
         assert!(code == exit && said.contains(says), "{code}: {said}");
     }
-}
-
-/// Copies a data directory from release 0.1.0, and adds messages dated 2020 in that release's format until the queue
-/// has `count` messages.
-fn old_directory(data: &Path, count: u64) -> Result<(), Box<dyn std::error::Error>> {
-    copy(&Path::new(RELEASE).join("drained/data"), data);
-    let database = redb::Database::open(data.join("hookgate.redb"))?;
-    let transaction = database.begin_write()?;
-    let mut messages = transaction.open_table(TableDefinition::<u64, &[u8]>::new("messages"))?;
-    let last = messages.last()?.ok_or("no message")?.0.value();
-    for sequence in last + 1..=count {
-        let message =
-            format!(r#"{{"deduplication_id":"{sequence}","group_id":"old","attributes":[]}}"#);
-        let head = format!(
-            r#"{{"sequence":{sequence},"sent_at":1600000000000,"receives":0,"visible_at":0,"message":{message}}}"#
-        );
-        let length = u32::try_from(head.len())?.to_be_bytes();
-        messages.insert(sequence, &*[&length, head.as_bytes(), b"{}"].concat())?;
-    }
-    drop(messages);
-    let numbers = TableDefinition::<&str, u64>::new("numbers");
-    transaction
-        .open_table(numbers)?
-        .insert("next-sequence", count + 1)?;
-    transaction.commit()?;
-    Ok(std::fs::write(
-        data.join("SEQUENCE"),
-        (count + 1).to_be_bytes(),
-    )?)
 }
 
 #[tokio::test]

@@ -45,13 +45,13 @@ async fn given_back(max_receives: u32) -> Consumed {
 
 impl Consumed {
     /// Restarts the gateway so that it passes the fail point `passes` times and is killed there the next time.
-    async fn doomed(self, point: &str, passes: u32) -> Self {
+    pub(super) async fn doomed(self, point: &str, passes: u32) -> Self {
         let points = format!("{point}={passes}*off->return");
         self.restart_with(&[("FAILPOINTS", &points)]).await
     }
 
     /// Waits until the gateway has been killed, and restarts it.
-    async fn revived(mut self) -> Self {
+    pub(super) async fn revived(mut self) -> Self {
         let ended = tokio::time::timeout(DEADLINE, self.gateway.ended()).await;
         assert_eq!(ended.expect("a kill").expect("a status").signal(), Some(9));
         self.restart().await

@@ -1,7 +1,8 @@
 //! Tests the errors for unusable databases. The gateway must never continue with a partial or empty database, and must
 //! not modify a database that it rejects.
 
-use std::fs::{self, OpenOptions};
+use std::collections::BTreeMap;
+use std::fs;
 use std::path::{Path, PathBuf};
 
 use hookgate_tests::gateway::Gateway;
@@ -10,6 +11,7 @@ use insta::assert_snapshot;
 use tempfile::TempDir;
 
 use super::{SECRET, configured, said, serving};
+use crate::compatibility::RELEASE;
 use crate::world;
 
 fn config() -> String {
@@ -29,20 +31,18 @@ async fn used() -> (TempDir, Gateway) {
     (directory, gateway)
 }
 
-fn database(directory: &Path) -> PathBuf {
-    directory.join("data/hookgate.redb")
-}
+const SEGMENT: &str = "data/segments/0000000000.segment";
+const CHECKPOINT: &str = "data/segments/CHECKPOINT";
 
-/// Applies `change` to the database while no gateway has it open, and returns the resulting startup error.
-async fn refused(change: impl FnOnce(&Path)) -> String {
+/// Applies `change` to a file of the database while no gateway has it open, and returns the resulting startup error.
+async fn refused(file: &str, change: impl FnOnce(&Path)) -> String {
     let (directory, gateway) = used().await;
     gateway.terminate().await.expect("the gateway ends");
-    let database = database(directory.path());
-    change(&database);
-    let before = contents(&database);
+    change(&directory.path().join(file));
+    let before = contents(directory.path());
     let refusal = said(directory.path(), &["serve"]).await;
-    let after = contents(&database);
-    assert!(before == after, "the refusal changed the file");
+    let after = contents(directory.path());
+    assert!(before.eq(&after), "the refusal changed the files");
     let again = said(directory.path(), &["serve"]).await;
     assert!(
         again.starts_with("$ hookgate serve\nexit code 1\n"),
@@ -51,17 +51,18 @@ async fn refused(change: impl FnOnce(&Path)) -> String {
     without_reason(&refusal)
 }
 
-/// Returns the database file's contents with the header flags cleared, because any attempt to open the file changes
-/// them.
-fn contents(database: &Path) -> Option<Vec<u8>> {
-    let mut bytes = fs::read(database).ok()?;
-    if let Some(flags) = bytes.get_mut(9) {
-        *flags = 0;
-    }
-    Some(bytes)
+/// Returns the contents of all files in the data directory.
+fn contents(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+    ["data", "data/segments"]
+        .into_iter()
+        .flat_map(|name| fs::read_dir(directory.join(name)).expect("a directory"))
+        .map(|entry| entry.expect("an entry").path())
+        .filter(|path| path.is_file())
+        .map(|path| (path.clone(), fs::read(path).expect("a file")))
+        .collect()
 }
 
-/// Replaces the database library's description of the damage with a placeholder, because it depends on the page layout.
+/// Replaces the description of the damage with a placeholder, because its offset depends on the sizes of the entries.
 fn without_reason(refusal: &str) -> String {
     match refusal.split_once(" is damaged: ") {
         Some((before, after)) => {
@@ -72,16 +73,18 @@ fn without_reason(refusal: &str) -> String {
     }
 }
 
-fn flip(database: &Path, id: &str) {
-    let mut bytes = fs::read(database).expect("the database is readable");
-    let body = format!(r#""id":"{id}""#).into_bytes();
-    // Freed pages may contain older copies of the message, so corrupt every copy.
-    let size = body.len();
-    let places = (0..bytes.len() - size).filter(|at| bytes[*at..at + size] == body[..]);
-    for place in places.collect::<Vec<_>>() {
-        bytes[place + 7] ^= 1;
-    }
-    fs::write(database, bytes).expect("the database is writable");
+/// Returns a segment's contents, and an offset inside the message of the order `id`.
+fn find(segment: &Path, id: &str) -> (Vec<u8>, usize) {
+    let bytes = fs::read(segment).expect("the segment is readable");
+    let body = format!(r#"{{"id":"{id}","customer""#).into_bytes();
+    let offset = bytes.windows(body.len()).position(|found| found == body);
+    (bytes, offset.expect("the order is in the segment"))
+}
+
+fn flip(segment: &Path, id: &str) {
+    let (mut bytes, offset) = find(segment, id);
+    bytes[offset + 7] ^= 1;
+    fs::write(segment, bytes).expect("the segment is writable");
 }
 
 #[tokio::test]
@@ -100,52 +103,76 @@ async fn a_store_path_below_a_file_is_refused() {
 
 #[tokio::test]
 async fn a_flipped_bit_in_a_message_is_found_at_the_start() {
-    assert_snapshot!(refused(|database| flip(database, "o-7")).await);
+    assert_snapshot!(refused(SEGMENT, |file| flip(file, "o-7")).await);
 }
 
 #[tokio::test]
 async fn a_flipped_bit_in_the_last_message_is_found_after_a_clean_stop() {
-    assert_snapshot!(refused(|database| flip(database, "o-19")).await);
+    assert_snapshot!(refused(SEGMENT, |file| flip(file, "o-19")).await);
 }
 
 #[tokio::test]
 async fn a_flipped_bit_in_the_last_message_is_found_after_a_kill() {
     let (directory, gateway) = used().await;
     gateway.kill().await.unwrap();
-    flip(&database(directory.path()), "o-19");
+    flip(&directory.path().join(SEGMENT), "o-19");
     assert_snapshot!(said(directory.path(), &["serve"]).await);
 }
 
 #[tokio::test]
 async fn a_truncated_database_is_refused() {
-    let refusal = refused(|database| {
-        let file = OpenOptions::new().write(true).open(database).unwrap();
-        file.set_len(file.metadata().unwrap().len() / 2).unwrap();
+    let refusal = refused(SEGMENT, |file| {
+        let (bytes, offset) = find(file, "o-10");
+        fs::write(file, &bytes[..offset]).unwrap();
     });
     assert_snapshot!(refusal.await);
 }
 
 #[tokio::test]
 async fn a_file_that_is_no_database_is_refused() {
-    let refusal = refused(|database| fs::write(database, "not a database\n").unwrap());
+    let refusal = refused(CHECKPOINT, |file| {
+        fs::write(file, "not a database\n").unwrap();
+    });
     assert_snapshot!(refusal.await);
 }
 
 #[tokio::test]
 async fn an_emptied_database_is_refused() {
-    assert_snapshot!(refused(|database| fs::write(database, "").unwrap()).await);
+    assert_snapshot!(refused(CHECKPOINT, |file| fs::write(file, "").unwrap()).await);
+}
+
+#[tokio::test]
+async fn an_emptied_segment_is_refused() {
+    assert_snapshot!(refused(SEGMENT, |file| fs::write(file, "").unwrap()).await);
 }
 
 #[tokio::test]
 async fn a_database_that_is_gone_is_refused() {
-    assert_snapshot!(refused(|database| fs::remove_file(database).unwrap()).await);
+    let refusal = refused(CHECKPOINT, |file| {
+        fs::remove_file(file).unwrap();
+        fs::remove_file(file.with_file_name("0000000000.segment")).unwrap();
+    });
+    assert_snapshot!(refusal.await);
+}
+
+#[tokio::test]
+async fn a_segment_that_is_gone_is_refused() {
+    assert_snapshot!(refused(SEGMENT, |file| fs::remove_file(file).unwrap()).await);
+}
+
+#[tokio::test]
+async fn databases_of_both_formats_are_refused() {
+    let old = Path::new(RELEASE).join("drained/data/hookgate.redb");
+    let refusal = refused("data/hookgate.redb", |file| {
+        fs::copy(old, file).unwrap();
+    });
+    assert_snapshot!(refusal.await);
 }
 
 #[tokio::test]
 async fn another_format_is_refused() {
-    let refusal = refused(|database| {
-        let marker = database.with_file_name("FORMAT");
-        fs::write(marker, "Hookgate embedded store and queue, format 2\n").unwrap();
+    let refusal = refused("data/FORMAT", |marker| {
+        fs::write(marker, "Hookgate embedded store and queue, format 3\n").unwrap();
     });
     assert_snapshot!(refusal.await);
 }

@@ -19,7 +19,7 @@ use crate::consume::client::{Consumer, code};
 use crate::tmpfs::Tmpfs;
 use crate::world;
 
-/// The available space in KiB. An empty database takes most of it, and the rest holds a few hundred orders.
+/// The available space in KiB, which holds a few hundred orders.
 const ROOM: usize = 4096;
 
 /// An upper bound on the number of orders that fit.

@@ -64,7 +64,7 @@ async fn each_role_runs_its_half_without_the_secrets_of_the_other() {
     );
 
     site.run("backup copy", 0).await;
-    for file in ["copy/data/hookgate.redb", "copy/parking/parking.redb"] {
+    for file in ["copy/data/segments/CHECKPOINT", "copy/parking/parking.redb"] {
         assert!(site.path().join(file).exists(), "{file}");
     }
 

@@ -1,0 +1,31 @@
+//! The error of all operations on the database's files.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+/// An I/O error, or damage, in one file.
+#[derive(Debug, thiserror::Error)]
+#[error("{}: {reason}", path.display())]
+pub struct FileError {
+    pub path: PathBuf,
+    pub reason: io::Error,
+}
+
+impl FileError {
+    /// Returns a function that adds `path` to an I/O error.
+    pub fn at(path: &Path) -> impl Fn(io::Error) -> Self {
+        move |reason| Self {
+            path: path.to_owned(),
+            reason,
+        }
+    }
+
+    pub fn damaged(path: &Path, reason: impl Into<String>) -> Self {
+        Self::at(path)(damage(reason))
+    }
+}
+
+/// Returns the error for contents that cannot be what was written.
+pub fn damage(reason: impl Into<String>) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, reason.into())
+}

@@ -1,0 +1,20 @@
+//! Lets tests make the syncs of one database's log fail, after the data has been written.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Mutex;
+
+static FAILING: Mutex<Vec<(PathBuf, io::ErrorKind)>> = Mutex::new(Vec::new());
+
+/// Makes the syncs below `directory` fail with `error`, or succeed again.
+pub fn fail_syncs(directory: &Path, error: Option<io::ErrorKind>) {
+    let mut failing = FAILING.lock().unwrap();
+    failing.retain(|(path, _)| path != directory);
+    failing.extend(error.map(|error| (directory.to_owned(), error)));
+}
+
+pub(super) fn before_sync(directory: &Path) -> io::Result<()> {
+    let failing = FAILING.lock().unwrap();
+    let found = failing.iter().find(|(path, _)| directory.starts_with(path));
+    found.map_or(Ok(()), |(_, error)| Err((*error).into()))
+}
