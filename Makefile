@@ -8,7 +8,7 @@ CACHED := $(shell python3 -c 'import shutil; dict[str, int]' 2>/dev/null && echo
 # The plugins whose published signatures the demo sends.
 DEMO := github hmac shopify slack standard-webhooks stripe
 
-.PHONY: help setup backends build plugins languages demo console story shop test install-check chaos model fuzz bench lint deny semver \
+.PHONY: help setup backends build plugins languages demo console story shop test install-check chaos model fuzz bench bench-compare lint deny semver \
 	infra-check infra-plans infra-docs infra-image infra-e2e package package-check package-machine clean clean-cache
 
 help: ## List the targets
@@ -73,10 +73,18 @@ chaos: backends plugins ## Run the crash and fault tests for much longer: CHAOS_
 
 bench: backends plugins ## Measure throughput, latency and tenant isolation (release build; prints Markdown, writes JSON to target/bench)
 	cargo build $(CARGO_FLAGS) --release -p hookgate -p hookgate-consumer -p hookgate-bench --bins
+	@tests/bench/end-to-end.sh
 	@$(TARGET)/release/ladder sandbox
 	@tests/bench/ladder.sh
 	@tests/bench/plugins.sh
 	@tests/bench/start.sh $(TARGET)/release/hookgate
+	@$(TARGET)/release/ladder idle $(TARGET)/release/hookgate
+	@$(TARGET)/release/ladder connections $(TARGET)/release/hookgate 10000
+	@$(TARGET)/release/ladder tenants $(TARGET)/release/hookgate 10000
+	@$(TARGET)/release/ladder fill $(TARGET)/release/hookgate 1000000
+	@$(TARGET)/release/ladder fill $(TARGET)/release/hookgate 1000000 with-claims
+	@$(TARGET)/release/ladder sustained $(TARGET)/release/hookgate 600
+	@$(TARGET)/release/ladder endless-template $(TARGET)/release/hookgate
 	@tests/bench/neighbour.sh
 	@tests/bench/refusals.sh
 	@$(TARGET)/release/ladder queue $(TARGET)/release/hookgate 1000000
@@ -99,6 +107,9 @@ bench: backends plugins ## Measure throughput, latency and tenant isolation (rel
 	@$(TARGET)/release/ladder postgres $(TARGET)/release/hookgate $(TARGET)/release/hookgate-worker
 	@$(TARGET)/release/ladder hot-row $(TARGET)/release/hookgate $(TARGET)/release/hookgate-worker
 	cargo bench $(CARGO_FLAGS) -p hookgate-freshness --bench cost
+
+bench-compare: setup ## Compare the speed of the working tree with a commit: REV=main ROUNDS=5 (two release builds)
+	@tests/bench/compare.sh "$(REV)" $(ROUNDS)
 
 model: setup backends ## Test the delivery protocol with many more random schedules: CHAOS_SEEDS=20000 MODEL_CASES=5000
 	CHAOS_SEEDS=$(or $(CHAOS_SEEDS),20000) CHAOS_FROM=$(or $(CHAOS_FROM),400) MODEL_CASES=$(or $(MODEL_CASES),5000) \

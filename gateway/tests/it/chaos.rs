@@ -13,7 +13,7 @@ mod alike;
 mod faulty;
 mod provider;
 mod stories;
-mod world;
+pub(crate) mod world;
 
 use std::collections::HashMap;
 use std::time::Duration;

@@ -88,12 +88,12 @@ fn every_published_signature_comes_out_as_its_provider_says() {
     }
 }
 
-fn hmac_sha256_hex(message: &[u8]) -> String {
+pub(crate) fn hmac_sha256_hex(message: &[u8]) -> String {
     let key = hmac::Key::new(hmac::HMAC_SHA256, SECRET.as_bytes());
     HEXLOWER.encode(hmac::sign(&key, message).as_ref())
 }
 
-fn delivery(header: &'static str, value: &str, body: &[u8]) -> Delivery {
+pub(crate) fn delivery(header: &'static str, value: &str, body: &[u8]) -> Delivery {
     let headers = [
         (header, value),
         ("x-github-delivery", "d1"),
@@ -113,7 +113,7 @@ fn delivery(header: &'static str, value: &str, body: &[u8]) -> Delivery {
     }
 }
 
-fn setup(options: &[(&str, &str)]) -> Arc<SourceSetup> {
+pub(crate) fn setup(options: &[(&str, &str)]) -> Arc<SourceSetup> {
     let mut keys = Keyring::default();
     keys.add(
         "secret",

@@ -45,7 +45,7 @@ pub fn measure(program: &str, parent: Option<&str>) -> Result<()> {
 fn latency(gateway: &Program) -> Result<()> {
     let bursts = burst::prepare();
     let load = small_events(gateway, SMALL_LENGTH, SECONDS);
-    let before = memory_mib(gateway, "VmRSS:")?;
+    let before = gateway.mebibytes("VmRSS:")?;
     let (address, end) = (load.address, Instant::now() + load.lasts);
     let sender = std::thread::spawn(move || burst::send_all(address, bursts, end));
     let latencies = open_loop::run(load)?;
@@ -56,10 +56,10 @@ fn latency(gateway: &Program) -> Result<()> {
         *statuses.entry(status).or_default() += 1;
     }
     println!("responses to large deliveries: {statuses:?}");
-    let peak = memory_mib(gateway, "VmHWM:")?;
-    let growth = peak.saturating_sub(before);
+    let peak = gateway.mebibytes("VmHWM:")?;
+    let growth = peak - before;
     println!(
-        "RSS: {before} MiB before, {peak} MiB at peak; growth {growth} MiB, budget {BUDGET_MIB} MiB\n"
+        "RSS: {before:.0} MiB before, {peak:.0} MiB at peak; growth {growth:.0} MiB, budget {BUDGET_MIB} MiB\n"
     );
     Ok(())
 }
@@ -116,10 +116,4 @@ fn print_rounds(latencies: &Latencies, bursts: &[Range<Instant>]) {
         latencies.count(),
         latencies.failed
     );
-}
-
-fn memory_mib(gateway: &Program, field: &str) -> Result<u64> {
-    let status = std::fs::read_to_string(format!("/proc/{}/status", gateway.process.id()))?;
-    let mut words = status.split_whitespace().skip_while(|word| *word != field);
-    Ok(words.nth(1).ok_or("no such field")?.parse::<u64>()? / 1024)
 }

@@ -5,6 +5,11 @@
 //!
 //! | command | purpose |
 //! |---|---|
+//! | `end-to-end`, `relay` | measure the path from provider to application beside qhook and a plain relay (see [`end_to_end`]) |
+//! | `compare` | compares two builds on that work |
+//! | `sustained` | looks for pauses and growth under a long load |
+//! | `endless-template` | measures the delay that one tenant's looping template causes for others |
+//! | `idle`, `connections`, `tenants`, `fill` | measure start time, memory and disk use (see [`footprint`]) |
 //! | `serve RUNG` | serves rung 1 (plain hyper), 2 (native HMAC) or 3 (the plugin in a new sandbox instance) |
 //! | `sandbox` | alternates native and sandboxed verification on one thread and prints the medians |
 //! | `load` | sends deliveries at a fixed rate (see [`open_loop`]) |
@@ -32,6 +37,8 @@ mod console;
 mod control;
 mod crowd;
 mod decision;
+mod end_to_end;
+mod footprint;
 mod history;
 mod hot_row;
 mod isolation;
@@ -41,7 +48,9 @@ mod parking;
 mod plot;
 mod postgres;
 mod program;
+mod provider;
 mod queue;
+mod report;
 mod single;
 mod stand_in;
 mod worker;
@@ -64,12 +73,17 @@ use ring::hmac;
 use decision::{
     accepts, around, body, delivery, github, native_key, setup, signature, signed, verify,
 };
+use footprint::deep_queue::{self, Fill};
 
 /// The same allocator as the gateway uses.
 #[global_allocator]
 static ALLOCATOR: MiMalloc = MiMalloc;
 
-const USAGE: &str = "ladder serve 1|2|3, ladder sandbox, ladder sign LENGTH COUNT, \
+const USAGE: &str = "ladder end-to-end HOOKGATE QHOOK ROUNDS OUTPUT.json, ladder relay ADDRESS, \
+    ladder compare HOOKGATE HOOKGATE [ROUNDS], ladder sustained HOOKGATE SECONDS, ladder endless-template HOOKGATE, \
+    ladder idle HOOKGATE, ladder connections HOOKGATE COUNT, ladder tenants HOOKGATE COUNT [all-metrics], \
+    ladder fill HOOKGATE MESSAGES [with-claims], \
+    ladder serve 1|2|3, ladder sandbox, ladder sign LENGTH COUNT, \
     ladder load|load-a ADDRESS RATE SECONDS CONNECTIONS SIGNED, ladder redis MS, ladder aws MS, \
     ladder crowd ADDRESS RATE SECONDS CONNECTIONS SIGNED, ladder busy THOUSANDTHS SECONDS, \
     ladder silent, ladder endless-plugin FILE, ladder fsync DIRECTORY, ladder queue HOOKGATE DEPTH, \
@@ -126,6 +140,26 @@ fn main() {
 #[allow(clippy::print_stdout, reason = "a program for people")]
 fn measure(arguments: &[&str]) -> queue::Result<()> {
     match *arguments {
+        ["end-to-end", gateway, qhook, rounds, output] => {
+            end_to_end::measure(gateway, qhook, number(rounds), output.as_ref())
+        }
+        ["relay", application] => end_to_end::relay::serve(application.parse()?),
+        ["compare", old, new] => end_to_end::compare([old, new], 3),
+        ["compare", old, new, rounds] => end_to_end::compare([old, new], number(rounds)),
+        ["sustained", gateway, seconds] => end_to_end::sustained::measure(gateway, number(seconds)),
+        ["endless-template", gateway] => end_to_end::endless_template::measure(gateway),
+        ["idle", gateway] => footprint::idle(gateway),
+        ["connections", gateway, count] => footprint::connections(gateway, number(count)),
+        ["tenants", gateway, count] => {
+            footprint::tenants::measure(gateway, number(count), "admin.idle_metrics = false\n")
+        }
+        ["tenants", gateway, count, "all-metrics"] => {
+            footprint::tenants::measure(gateway, number(count), "")
+        }
+        ["fill", gateway, depth] => deep_queue::measure(gateway, number(depth), Fill::Messages),
+        ["fill", gateway, depth, "with-claims"] => {
+            deep_queue::measure(gateway, number(depth), Fill::Deliveries)
+        }
         ["queue", gateway, depth] => queue::measure(gateway, number(depth)),
         ["worker", gateway, ref workers @ ..] => worker::speed(gateway, workers),
         ["single", gateway, worker] => single::compare(gateway, worker),

@@ -21,7 +21,7 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
 /// The initial period that is not measured, while connections and caches warm up.
-const WARM_UP: Duration = Duration::from_millis(500);
+pub const WARM_UP: Duration = Duration::from_millis(500);
 
 /// What to send, how often and for how long.
 pub struct Load {
@@ -41,11 +41,51 @@ pub struct Load {
     pub signatures: Vec<String>,
 }
 
+impl Load {
+    fn request(&self, number: u64, began: Instant) -> Request<Full<Bytes>> {
+        let (head, tail) = &self.around;
+        // Use the signed bodies in order, and start over when they run out.
+        let at = usize::try_from(number).unwrap_or_default() % self.signatures.len();
+        let body = format!("{head}{:012}{tail}", at + 1);
+        let id = format!("{}-{number}", began.elapsed().as_nanos());
+        let request = Request::post(format!("/in/{}", self.source))
+            .header("host", "ladder")
+            .header("content-type", "application/json")
+            .header("x-github-event", "issues")
+            .header("x-github-delivery", id)
+            .header(super::decision::SIGNATURE, &self.signatures[at]);
+        request
+            .body(Full::new(Bytes::from(body)))
+            .expect("a request")
+    }
+}
+
+/// Like [`Load`], for requests that the caller builds.
+pub struct Pace {
+    pub address: SocketAddr,
+    pub rate: u32,
+    pub lasts: Duration,
+    pub connections: usize,
+    /// The status that counts as success.
+    pub accepted: StatusCode,
+}
+
+impl Pace {
+    /// Returns the number of deliveries, including those of the warm-up.
+    pub fn total(&self) -> u64 {
+        let millis = (WARM_UP + self.lasts).as_millis();
+        u64::try_from(millis).unwrap_or(u64::MAX) * u64::from(self.rate) / 1000
+    }
+}
+
+/// Builds the request with a given number.
+pub type Requests = Box<dyn Fn(u64) -> Request<Full<Bytes>> + Send + Sync>;
+
 /// The results of a run. Each latency is measured from the time at which the delivery was scheduled.
 pub struct Latencies {
     /// Each latency and the time at which its delivery was due.
     sorted: Vec<(Duration, Instant)>,
-    /// The number of deliveries that did not get a 202 response.
+    /// The number of deliveries that were not accepted.
     pub failed: usize,
 }
 
@@ -68,6 +108,21 @@ impl Latencies {
         }
     }
 
+    /// Returns the latencies until later times. `ends` has one for each delivery, in the order of the schedule.
+    pub fn until(&self, ends: impl DoubleEndedIterator<Item = Instant>) -> Self {
+        let mut sorted = self.sorted.clone();
+        sorted.sort_unstable_by_key(|sample| sample.1);
+        // Pair them from the end, because the warm-up has no samples.
+        for (sample, end) in sorted.iter_mut().rev().zip(ends.rev()) {
+            sample.0 = end.saturating_duration_since(sample.1);
+        }
+        sorted.sort_unstable();
+        Self {
+            sorted,
+            failed: self.failed,
+        }
+    }
+
     /// Returns the number of measured deliveries.
     pub fn count(&self) -> usize {
         self.sorted.len()
@@ -76,7 +131,8 @@ impl Latencies {
 
 /// The state that all connections share.
 struct Schedule {
-    load: Load,
+    pace: Pace,
+    requests: Requests,
     start: Instant,
     /// One permit for each delivery that is due.
     due: Semaphore,
@@ -87,42 +143,20 @@ struct Schedule {
 
 impl Schedule {
     fn due_at(&self, number: u64) -> Instant {
-        let nanos = u128::from(number) * 1_000_000_000 / u128::from(self.load.rate.max(1));
+        let nanos = u128::from(number) * 1_000_000_000 / u128::from(self.pace.rate.max(1));
         self.start + Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX))
-    }
-
-    fn total(&self) -> u64 {
-        let seconds = (WARM_UP + self.load.lasts).as_millis();
-        u64::try_from(seconds).unwrap_or(u64::MAX) * u64::from(self.load.rate) / 1000
     }
 
     /// Releases each delivery when it becomes due. The thread wakes up about 50 µs late, which adds equally to the
     /// latency of every server under test.
     fn pace(&self) {
-        for number in 0..self.total() {
+        for number in 0..self.pace.total() {
             while let Some(early) = self.due_at(number).checked_duration_since(Instant::now()) {
                 std::thread::park_timeout(early);
             }
             self.due.add_permits(1);
         }
         self.due.close();
-    }
-
-    fn request(&self, number: u64) -> Request<Full<Bytes>> {
-        let (head, tail) = &self.load.around;
-        // Use the signed bodies in order, and start over when they run out.
-        let at = usize::try_from(number).unwrap_or_default() % self.load.signatures.len();
-        let body = format!("{head}{:012}{tail}", at + 1);
-        let id = format!("{}-{number}", self.start.elapsed().as_nanos());
-        let request = Request::post(format!("/in/{}", self.load.source))
-            .header("host", "ladder")
-            .header("content-type", "application/json")
-            .header("x-github-event", "issues")
-            .header("x-github-delivery", id)
-            .header(super::decision::SIGNATURE, &self.load.signatures[at]);
-        request
-            .body(Full::new(Bytes::from(body)))
-            .expect("a request")
     }
 
     /// Sends due deliveries on one connection until none remain. Deliveries that were already released are sent even
@@ -134,11 +168,12 @@ impl Schedule {
                 permit.forget();
             }
             let number = self.next.fetch_add(1, Ordering::Relaxed);
-            if number >= self.total() {
+            if number >= self.pace.total() {
                 return;
             }
             let due = self.due_at(number);
-            let good = attempt(&mut connection, self.request(number)).await;
+            let good =
+                status(&mut connection, (self.requests)(number)).await == Some(self.pace.accepted);
             if due < counted_from {
                 continue;
             }
@@ -158,14 +193,18 @@ pub async fn attempt(
     connection: &mut SendRequest<Full<Bytes>>,
     request: Request<Full<Bytes>>,
 ) -> bool {
-    if connection.ready().await.is_err() {
-        return false;
-    }
-    let Ok(answer) = connection.send_request(request).await else {
-        return false;
-    };
-    let status = answer.status();
-    status == StatusCode::ACCEPTED && answer.into_body().collect().await.is_ok()
+    status(connection, request).await == Some(StatusCode::ACCEPTED)
+}
+
+/// Sends a request, reads the whole response, and returns its status.
+pub async fn status(
+    connection: &mut SendRequest<Full<Bytes>>,
+    request: Request<Full<Bytes>>,
+) -> Option<StatusCode> {
+    connection.ready().await.ok()?;
+    let (head, body) = connection.send_request(request).await.ok()?.into_parts();
+    body.collect().await.ok()?;
+    Some(head.status)
 }
 
 pub async fn connect(address: SocketAddr) -> std::io::Result<SendRequest<Full<Bytes>>> {
@@ -181,16 +220,32 @@ pub async fn connect(address: SocketAddr) -> std::io::Result<SendRequest<Full<By
 /// Sends the load and returns the measurements. Fails if the connections cannot be opened.
 #[tokio::main(flavor = "current_thread")]
 pub async fn run(load: Load) -> std::io::Result<Latencies> {
+    let pace = Pace {
+        address: load.address,
+        rate: load.rate,
+        lasts: load.lasts,
+        connections: load.connections,
+        accepted: StatusCode::ACCEPTED,
+    };
+    let began = Instant::now();
+    send(pace, Box::new(move |number| load.request(number, began))).await
+}
+
+/// Like [`run`], on the caller's runtime.
+pub async fn send(pace: Pace, requests: Requests) -> std::io::Result<Latencies> {
     let mut connections = Vec::new();
-    for _ in 0..load.connections {
-        connections.push(connect(load.address).await?);
+    for _ in 0..pace.connections {
+        connections.push(connect(pace.address).await?);
     }
+    // Growing this vector during a long run would look like a pause of the server.
+    let taken = Vec::with_capacity(usize::try_from(pace.total()).unwrap_or_default());
     let schedule = Arc::new(Schedule {
-        load,
+        pace,
+        requests,
         start: Instant::now(),
         due: Semaphore::new(0),
         next: AtomicU64::new(0),
-        taken: Mutex::default(),
+        taken: Mutex::new(taken),
         failed: AtomicUsize::new(0),
     });
     let pacer = Arc::clone(&schedule);

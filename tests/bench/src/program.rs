@@ -2,6 +2,7 @@
 
 use std::io::{BufRead as _, BufReader};
 use std::net::SocketAddr;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
@@ -9,6 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::Request;
 use http_body_util::Full;
+use rustix::process::{Pid, Signal, kill_process};
 
 use crate::decision::{SECRET, SIGNATURE, signature};
 use crate::queue::Result;
@@ -22,6 +24,8 @@ pub const TEXT_LENGTH: usize = 1990;
 pub const HEAD: &str =
     "server.listen = '127.0.0.1:0'\nadmin.listen = '127.0.0.1:0'\nplugins.directory = '.'\n";
 pub const SOURCE: &str = "sources.gh = { plugin = 'github', secrets.secret = ['env:SECRET'] }\n";
+/// Lets the queue grow without backpressure.
+pub const UNLIMITED: &str = "queue.pressure.high_water = 1000000000\n";
 
 /// A running program, which is killed when this value is dropped.
 pub struct Program {
@@ -41,6 +45,11 @@ impl Program {
         Self::start_with(program, command, config, text, &[])
     }
 
+    /// Starts `hookgate serve` with the configuration `text` in `directory`.
+    pub fn serve(program: &str, directory: &Path, text: &str) -> Result<Self> {
+        Self::start(program, "serve", &directory.join("hookgate.toml"), text)
+    }
+
     /// Like [`Self::start`], with further environment variables.
     pub fn start_with(
         program: &str,
@@ -50,13 +59,18 @@ impl Program {
         variables: &[(&str, &str)],
     ) -> Result<Self> {
         std::fs::write(config, text)?;
-        let mut process = Command::new(program)
-            .args([command, "--config"])
-            .arg(config)
-            .envs([("SECRET", SECRET), ("RUST_LOG", "error")])
-            .envs(variables.iter().copied())
-            .stdout(Stdio::piped())
-            .spawn()?;
+        Self::spawn(
+            Command::new(program)
+                .args([command, "--config"])
+                .arg(config)
+                .envs([("SECRET", SECRET), ("RUST_LOG", "error")])
+                .envs(variables.iter().copied()),
+        )
+    }
+
+    /// Runs a command, and waits for its `ready:` line.
+    pub fn spawn(command: &mut Command) -> Result<Self> {
+        let mut process = command.stdout(Stdio::piped()).spawn()?;
         let mut ready = String::new();
         BufReader::new(process.stdout.as_mut().ok_or("no output")?).read_line(&mut ready)?;
         let addresses: Vec<_> = ready
@@ -65,9 +79,29 @@ impl Program {
             .filter_map(|word| word.parse().ok())
             .collect();
         match addresses.is_empty() {
-            true => Err(format!("{program} did not start").into()),
+            true => Err(format!("{} did not start", command.get_program().display()).into()),
             false => Ok(Self { process, addresses }),
         }
+    }
+
+    pub fn signal(&self, signal: Signal) -> Result<()> {
+        Ok(kill_process(Pid::from_child(&self.process), signal)?)
+    }
+
+    /// Shuts the program down gracefully.
+    pub fn stop(mut self) -> Result<()> {
+        self.signal(Signal::TERM)?;
+        match self.process.wait()? {
+            status if status.success() => Ok(()),
+            status => Err(format!("the program did not stop cleanly: {status}").into()),
+        }
+    }
+
+    /// Returns a size from `/proc/PID/status`, such as `VmRSS:`.
+    pub fn mebibytes(&self, field: &str) -> Result<f64> {
+        let status = std::fs::read_to_string(format!("/proc/{}/status", self.process.id()))?;
+        let mut words = status.split_whitespace().skip_while(|word| *word != field);
+        Ok(words.nth(1).ok_or("no such field")?.parse::<f64>()? / 1024.0)
     }
 
     pub fn cpu_time(&self) -> Result<Duration> {
@@ -85,6 +119,13 @@ impl Program {
                 .map(str::parse::<u32>)
                 .sum::<std::result::Result<u32, _>>()?)
     }
+}
+
+/// Returns the bytes that are allocated to a file or a directory tree. Files that are deleted meanwhile count as empty.
+pub fn disk_use(path: &Path) -> u64 {
+    let entries = std::fs::read_dir(path).into_iter().flatten().flatten();
+    let below: u64 = entries.map(|entry| disk_use(&entry.path())).sum();
+    below + path.metadata().map_or(0, |file| file.blocks() * 512)
 }
 
 /// Returns a tenant's destination `app` and its route.

@@ -11,7 +11,6 @@
 )]
 
 use std::io::{BufRead as _, BufReader};
-use std::os::unix::fs::MetadataExt as _;
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -25,6 +24,9 @@ use hookgate::queue::EventQueue as _;
 use hookgate_process::clock::{Deadline, SharedClock, SystemClock};
 use tempfile::TempDir;
 use tokio::task::JoinSet;
+
+use crate::program::disk_use;
+use crate::provider::{BODY_LENGTH, text};
 
 pub type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
@@ -52,7 +54,7 @@ impl Drop for Queue {
     }
 }
 
-fn message(number: u32, keys: u32) -> Message {
+pub fn message(number: u32, keys: u32) -> Message {
     let context = serde_json::json!({
         "v": 1, "encoding": "identity", "received_at": 1, "delivery": uuid::Uuid::nil(), "generation": 0,
         "plugin": { "name": "github", "version": "0.1.0" }, "headers": [["x-fill", "a".repeat(350)]],
@@ -68,7 +70,7 @@ fn message(number: u32, keys: u32) -> Message {
         deduplication_id: format!("t.gh.{number}"),
         group_id: format!("t.gh.{}", number % keys),
         attributes: attributes.map(|(name, value)| (name.into(), value)).into(),
-        body: vec![b'b'; 2048].into(),
+        body: text(number, BODY_LENGTH).into(),
     }
 }
 
@@ -82,7 +84,7 @@ pub fn memory(process: &Child) -> Result<u64> {
     Ok(memory >> 10)
 }
 
-async fn filled(depth: u32, keys: u32) -> Result<TempDir> {
+pub async fn filled(depth: u32, keys: u32) -> Result<TempDir> {
     let (directory, clock): (_, SharedClock) = (tempfile::tempdir()?, Arc::new(SystemClock));
     let lease = Deadline::start(&clock, Duration::from_hours(1));
     let queue = Arc::new(Embedded::open(
@@ -184,14 +186,9 @@ impl Queue {
 
     /// Returns the database's size on disk and the gateway's memory use, formatted as text.
     fn sizes(&self) -> Result<String> {
-        let file = self
-            .directory
-            .path()
-            .join("data/hookgate.redb")
-            .metadata()?;
         Ok(format!(
             "{} MiB on disk, {} MiB in memory",
-            file.blocks() >> 11,
+            disk_use(&self.directory.path().join("data")) >> 20,
             memory(&self.gateway)?
         ))
     }
@@ -216,7 +213,7 @@ async fn consume_ten(sqs: &Client) -> Result<()> {
 /// Benchmarks the gateway binary at the path `program` and prints the results as Markdown.
 #[tokio::main]
 pub async fn measure(program: &str, depth: u32) -> Result<()> {
-    eprintln!("filling a queue with {depth} messages: 4 GiB and a minute for each million");
+    eprintln!("filling a queue with {depth} messages");
     let deep = Queue::start(program, depth + 2 * TURNS * TURN, u32::MAX).await?;
     println!(
         "{depth} messages: a start of {:.1?}, {}\n",

@@ -321,7 +321,7 @@ impl World {
     }
 }
 
-fn source(telemetry: &Telemetry, name: &str, in_flight: InFlightPolicy) -> Arc<Source> {
+pub fn source(telemetry: &Telemetry, name: &str, in_flight: InFlightPolicy) -> Arc<Source> {
     let (tenant, name) = (Name::new("t").unwrap(), Name::new(name).unwrap());
     let manifest = Manifest::parse(r#"{"v":1,"name":"acme","version":"1"}"#).unwrap();
     Arc::new(Source {

@@ -1,0 +1,91 @@
+//! Guards the cost of the ingest path by counting its allocations, which unlike time do not depend on the machine.
+//!
+//! The count covers the pipeline with the real GitHub plugin and the backends in memory, but not the HTTP server. Only the
+//! test's own thread is counted, so other tests do not affect it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use hookgate::backend::MemoryPair;
+use hookgate::outcome::Outcome;
+use hookgate::pipeline::{Gateway, Timing};
+use hookgate::telemetry::Telemetry;
+use hookgate::tenants::{InFlightPolicy, Source};
+use hookgate_plugin_host::{Sandbox, SandboxLimits};
+use hookgate_process::clock::{SharedClock, SystemClock};
+use tokio::time::Instant;
+
+use crate::chaos::world;
+use crate::plugins::{delivery, hmac_sha256_hex, load, setup};
+
+/// The budgets for one delivery of 2 KiB. The bytes reveal a further copy of the body.
+const MAX_ALLOCATIONS: u64 = 152;
+const MAX_BYTES: u64 = 26_000;
+
+const DELIVERIES: usize = 101;
+const SIGNATURE: &str = "x-hub-signature-256";
+/// A time limit that even a busy machine does not reach.
+const AMPLE: Duration = Duration::from_mins(1);
+
+fn github(sandbox: &Sandbox, telemetry: &Telemetry) -> Arc<Source> {
+    let mut shared = world::source(telemetry, "github", InFlightPolicy::Wait);
+    let source = Arc::get_mut(&mut shared).unwrap();
+    source.policy.lease = AMPLE;
+    source.policy.answer_deadline = AMPLE;
+    let Ok(ready) = &mut source.state else {
+        panic!("the source is unavailable");
+    };
+    ready.plugin = Arc::new(load(sandbox, "github"));
+    ready.setup = setup(&[]);
+    ready.signature_headers = vec![SIGNATURE.parse().unwrap()];
+    shared
+}
+
+#[test]
+fn an_accepted_delivery_stays_within_its_allocation_budget() {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .start_paused(true)
+        .build()
+        .unwrap();
+    let _context = runtime.enter();
+    let sandbox = Sandbox::new(SandboxLimits {
+        wall_clock: AMPLE,
+        ..SandboxLimits::default()
+    })
+    .unwrap();
+    let clock: SharedClock = Arc::new(SystemClock);
+    let (telemetry, timing) = (Arc::new(Telemetry::default()), Timing::default());
+    let source = github(&sandbox, &telemetry);
+    let backend = MemoryPair::new(&clock, timing.window);
+    let gateway = Arc::new(Gateway::new(backend, clock, telemetry, timing));
+
+    let text = "x".repeat(1990);
+    let mut costs = Vec::new();
+    for n in 1000..1000 + DELIVERIES {
+        let body = format!(r#"{{"action":"opened","repository":{{"id":{n}}},"text":"{text}"}}"#);
+        let signature = format!("sha256={}", hmac_sha256_hex(body.as_bytes()));
+        let mut request = delivery(SIGNATURE, &signature, body.as_bytes());
+        request.id = uuid::Uuid::now_v7();
+        request.received_at = gateway.clock.wall_ms();
+        request.headers.insert("x-github-delivery", n.into());
+        let accept = Box::pin(async {
+            let outcome = gateway
+                .deliver(&source, Arc::new(request), Instant::now(), Arc::new(()))
+                .await;
+            assert!(matches!(outcome, Outcome::Accepted(_)), "{outcome:?}");
+            // The claim is settled after the response.
+            tokio::task::yield_now().await;
+        });
+        let cost = allocation_counter::measure(|| runtime.block_on(accept));
+        costs.push((cost.count_total, cost.bytes_total));
+    }
+    // The median leaves out the first delivery, and those during which a table grows.
+    costs.sort_unstable();
+    let (allocations, bytes) = costs[DELIVERIES / 2];
+    assert!(
+        allocations <= MAX_ALLOCATIONS && bytes <= MAX_BYTES,
+        "a delivery makes {allocations} allocations of {bytes} bytes; the budgets are {MAX_ALLOCATIONS} and {MAX_BYTES}\n\
+         hint: if the increase is intended, check it with `make bench-compare`, and raise the budget"
+    );
+}

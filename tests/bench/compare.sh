@@ -1,0 +1,23 @@
+#!/usr/bin/env bash
+# compare.sh REVISION [ROUNDS]
+#
+# Builds `hookgate` from a commit (A) and from the working tree (B), and compares them on the same work.
+set -euo pipefail
+cd "$(dirname "$0")/../.."
+[ -n "${1:-}" ] || { echo "usage: make bench-compare REV=COMMIT [ROUNDS=5]" >&2; exit 2; }
+commit=$(git rev-parse --verify --short "$1^{commit}")
+target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
+other=$target/bench/compare
+
+# The commit has its own target directory, because cargo would mistake one tree's crates for the other's.
+if [ "$(cat "$other/commit" 2>/dev/null)" != "$commit" ]; then
+    rm -rf "$other/source" "$other/commit"
+    mkdir -p "$other/source"
+    # With the current time on its files, cargo also rebuilds for an older commit.
+    git archive "$commit" | tar --extract --touch --directory "$other/source"
+    echo "$commit" >"$other/commit"
+fi
+(cd "$other/source" && CARGO_TARGET_DIR=$other/target cargo build --locked --release -p hookgate --bins)
+cargo build ${CI:+--locked} --release -p hookgate -p hookgate-consumer -p hookgate-bench --bins
+echo "Commit $commit (A) and the working tree (B)"
+"$target/release/ladder" compare "$other/target/release/hookgate" "$target/release/hookgate" "${2:-5}"

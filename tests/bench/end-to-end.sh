@@ -1,0 +1,27 @@
+#!/usr/bin/env bash
+# Installs qhook, and measures the path from provider to application through Hookgate, qhook and a plain relay. Prints
+# Markdown, and writes target/bench/end-to-end.json. Requires release builds of `hookgate` and `ladder`.
+#
+#   ROUNDS=3 QHOOK=an/installed/qhook TMPDIR=on/the/disk/to/measure tests/bench/end-to-end.sh
+set -euo pipefail
+cd "$(dirname "$0")/../.."
+. scripts/install.sh
+
+target=${CARGO_TARGET_DIR:-target} version=0.6.1
+root=$target/bench/qhook-$version
+mkdir -p "$target/bench"
+if [ -z "${QHOOK:-}" ] && [ ! -x "$root/bin/qhook" ]; then
+    say "installing qhook $version, the peer of this benchmark; building it from source takes several minutes"
+    try "qhook $version (cargo)" cargo install --locked --version "=$version" --root "$root" qhook
+fi
+[ "$(stat -f -c %T "${TMPDIR:-/tmp}")" != tmpfs ] ||
+    fail "${TMPDIR:-/tmp} is in memory, where a sync costs nothing; set TMPDIR to a directory on a disk"
+
+run=("$target/release/ladder" end-to-end "$target/release/hookgate" "${QHOOK:-$root/bin/qhook}" "${ROUNDS:-3}"
+    "$target/bench/end-to-end.json")
+# qhook always listens on all addresses. A new network namespace has only loopback.
+if unshare --map-root-user --net ip link set lo up 2>/dev/null; then
+    exec unshare --map-root-user --net sh -c 'ip link set lo up && exec "$@"' sh "${run[@]}"
+fi
+say "cannot create a network namespace, so other machines can reach qhook during its rounds" >&2
+exec "${run[@]}"

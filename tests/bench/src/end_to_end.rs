@@ -1,0 +1,301 @@
+//! Measures the durable path from provider to application, beside a peer and the machine's limit.
+//!
+//! In each round, a server starts with an empty directory and gets events as fast as it accepts them. Its rate and CPU time
+//! count until the application has the last event. It then gets half of that rate in an open loop, which gives the
+//! latencies. The servers take turns, and the tables show medians.
+
+#![allow(
+    clippy::print_stdout,
+    clippy::print_stderr,
+    reason = "a program for people"
+)]
+
+mod application;
+pub mod endless_template;
+mod qhook;
+pub mod relay;
+pub mod sustained;
+
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use http::{StatusCode, Uri};
+use serde_json::json;
+use tempfile::TempDir;
+
+use crate::history::metric;
+use crate::program::{HEAD, Program, SOURCE, UNLIMITED, destination};
+use crate::provider::{BODY_LENGTH, CONNECTIONS, DISTINCT, Events, OPEN_CONNECTIONS, Provider};
+use crate::queue::Result;
+use crate::report::{self, MISSING, Table, float, medians};
+use application::Application;
+
+/// The number of signed events. The closed loop leaves two thirds of them for the open loop.
+const SUPPLY: u32 = 450_000;
+const SECOND: Duration = Duration::from_secs(1);
+
+const COLUMNS: [&str; 9] = [
+    "events/s",
+    "accepts/s",
+    "CPU us per event",
+    "response p50 ms",
+    "response p99 ms",
+    "arrival p50 ms",
+    "arrival p99 ms",
+    "peak RSS MiB",
+    "history records lost",
+];
+const EVENT_RATE: usize = 0;
+const ACCEPT_RATE: usize = 1;
+const CPU: usize = 2;
+type Figures = [f64; COLUMNS.len()];
+
+#[derive(Clone, Copy)]
+enum Server<'a> {
+    Hookgate { program: &'a str, history: bool },
+    Qhook { program: &'a str, journal: &'a str },
+    Relay,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Work {
+    /// Events stay in the queue.
+    Accept,
+    Deliver,
+    /// Like `Deliver`, followed by the open loop.
+    Latency,
+}
+
+/// A server between its provider and its application.
+struct Deployment {
+    program: Program,
+    provider: Provider,
+    application: Application,
+    directory: TempDir,
+}
+
+impl Server<'_> {
+    async fn start(self, events: &Events, work: Work) -> Result<Deployment> {
+        let application = Application::start(events).await?;
+        let directory = tempfile::tempdir()?;
+        let to = (work != Work::Accept).then_some(application.address);
+        let program = match self {
+            Self::Hookgate { program, history } => {
+                let history = if history { "history = {}\n" } else { "" };
+                let routes = to.map_or_else(String::new, |to| destination(&format!("http://{to}")));
+                let text = format!("{HEAD}{UNLIMITED}{history}[tenants.t]\n{SOURCE}{routes}");
+                Program::serve(program, directory.path(), &text)?
+            }
+            Self::Qhook { program, journal } => {
+                qhook::start(program, journal, directory.path(), to).await?
+            }
+            Self::Relay => relay::start(application.address)?,
+        };
+        let mut provider = Provider::new(program.addresses[0], events);
+        if matches!(self, Self::Qhook { .. }) {
+            provider.path = Uri::from_static("/webhooks/github");
+            provider.accepted = StatusCode::OK;
+        }
+        Ok(Deployment {
+            program,
+            provider,
+            application,
+            directory,
+        })
+    }
+
+    async fn round(self, events: &Events, work: Work, lasts: Duration) -> Result<Figures> {
+        let mut deployment = self.start(events, work).await?;
+        let Deployment {
+            program,
+            provider,
+            application,
+            ..
+        } = &mut deployment;
+        let (cpu_before, began) = (program.cpu_time()?, Instant::now());
+        let accepts = provider
+            .closed_loop(CONNECTIONS, lasts, events.count() / 3)
+            .await?;
+        let count = f64::from(provider.sent);
+        let rate = if work == Work::Accept {
+            MISSING
+        } else {
+            application.wait_for(provider).await?;
+            count / began.elapsed().as_secs_f64()
+        };
+        let cpu = program.cpu_time()?.saturating_sub(cpu_before).as_secs_f64() * 1e6 / count;
+        let [p50, p99, arrival_p50, arrival_p99] = match work {
+            Work::Latency => application.latencies(provider, half(rate), lasts).await?,
+            Work::Accept | Work::Deliver => [MISSING; 4],
+        };
+        let memory = program.mebibytes("VmHWM:")?;
+        let lost = match self {
+            Self::Hookgate { history: true, .. } => {
+                float(metric(program, "hookgate_history_lost_total ").await?)
+            }
+            _ => MISSING,
+        };
+        Ok([
+            rate,
+            accepts,
+            cpu,
+            p50,
+            p99,
+            arrival_p50,
+            arrival_p99,
+            memory,
+            lost,
+        ])
+    }
+}
+
+#[expect(
+    clippy::cast_possible_truncation,
+    clippy::cast_sign_loss,
+    reason = "a rate is small and positive"
+)]
+fn half(rate: f64) -> u32 {
+    (rate / 2.0).ceil() as u32
+}
+
+/// Measures each setup in each round. Every other round has the opposite order, so that drift favours none.
+async fn alternate<const N: usize>(
+    setups: &[(&str, Server<'_>, &Events, Work); N],
+    rounds: u32,
+    lasts: Duration,
+) -> Result<[Vec<Figures>; N]> {
+    let mut results: [Vec<Figures>; N] = std::array::from_fn(|_| Vec::new());
+    let mut order: Vec<usize> = (0..N).collect();
+    for round in 1..=rounds {
+        for &index in &order {
+            let (name, server, events, work) = setups[index];
+            eprintln!("round {round} of {rounds}: {name}");
+            results[index].push(server.round(events, work, lasts).await?);
+        }
+        order.reverse();
+    }
+    Ok(results)
+}
+
+/// Compares Hookgate with qhook and the relay. Prints Markdown, and writes JSON to the file `output`.
+#[tokio::main(flavor = "current_thread")]
+pub async fn measure(program: &str, peer: &str, rounds: u32, output: &Path) -> Result<()> {
+    let [keyed, distinct] = [100, DISTINCT].map(|keys| Events::sign(SUPPLY, keys));
+    let [plain, recording] = [false, true].map(|history| Server::Hookgate { program, history });
+    let [wal, rollback] = ["WAL", "DELETE"].map(|journal| Server::Qhook {
+        program: peer,
+        journal,
+    });
+    let setups = [
+        (
+            "Hookgate, history, 100 keys",
+            recording,
+            &keyed,
+            Work::Latency,
+        ),
+        (
+            "Hookgate, history, distinct keys",
+            recording,
+            &distinct,
+            Work::Latency,
+        ),
+        ("Hookgate, 100 keys", plain, &keyed, Work::Latency),
+        ("Hookgate, distinct keys", plain, &distinct, Work::Latency),
+        ("hyper relay", Server::Relay, &distinct, Work::Latency),
+        ("qhook, WAL", wal, &distinct, Work::Latency),
+        ("qhook, default journal", rollback, &distinct, Work::Deliver),
+        ("Hookgate, accepting only", plain, &distinct, Work::Accept),
+        ("qhook, WAL, accepting only", wal, &distinct, Work::Accept),
+        (
+            "qhook, default journal, accepting only",
+            rollback,
+            &distinct,
+            Work::Accept,
+        ),
+    ];
+    let results = alternate(&setups, rounds, Duration::from_millis(1200)).await?;
+    let results = results.map(|rounds| medians(&rounds));
+    let mut table = Table::new("setup", COLUMNS);
+    for (setup, figures) in setups.iter().zip(results) {
+        table.push(setup.0, figures);
+    }
+    let ratios = ratios(&results);
+    let (machine, commit) = (report::machine(), report::commit());
+    println!(
+        "{machine}, commit {commit}, {BODY_LENGTH} bytes, {CONNECTIONS} connections, medians of {rounds} rounds. \
+         Latencies are at half of each row's events/s, with {OPEN_CONNECTIONS} connections.\n\n{table}\n{ratios}"
+    );
+    let all = json!({
+        "machine": machine, "commit": commit, "body": BODY_LENGTH, "rounds": rounds,
+        "connections": CONNECTIONS, "open_loop_connections": OPEN_CONNECTIONS,
+        "setups": table.json(), "ratios": ratios.json(),
+    });
+    Ok(std::fs::write(output, format!("{all:#}\n"))?)
+}
+
+/// `results` has the order of the setups in [`measure`].
+fn ratios(results: &[Figures; 10]) -> Table<2> {
+    let mut table = Table::new("ratio", ["measured", "target"]);
+    let [.., own, wal, rollback] = results.map(|figures| figures[ACCEPT_RATE]);
+    table.push("P5: accepts, to qhook with WAL", [own / wal, 25.0]);
+    table.push(
+        "P5: accepts, to qhook with its default journal",
+        [own / rollback, 25.0],
+    );
+    let [_, _, keyed, own, limit, wal, rollback, ..] = results.map(|figures| figures[EVENT_RATE]);
+    table.push("P12: 100 keys, to distinct keys", [keyed / own, 0.8]);
+    table.push("P14: events, to qhook with WAL", [own / wal, 20.0]);
+    table.push(
+        "P14: events, to qhook with its default journal",
+        [own / rollback, 20.0],
+    );
+    table.push("P14: events, to the relay", [own / limit, 0.25]);
+    table
+}
+
+/// Compares two builds of `hookgate`. Each ratio is the median of the rounds' ratios.
+#[tokio::main(flavor = "current_thread")]
+pub async fn compare(programs: [&str; 2], rounds: u32) -> Result<()> {
+    let [keyed, distinct] = [100, DISTINCT].map(|keys| Events::sign(SUPPLY, keys));
+    let [old, new] = programs.map(|program| Server::Hookgate {
+        program,
+        history: false,
+    });
+    let mut table = Table::new(
+        "work",
+        [
+            "A per second",
+            "B per second",
+            "B / A",
+            "A CPU us",
+            "B CPU us",
+            "CPU B / A",
+        ],
+    );
+    for (name, events, work, rate) in [
+        ("accepting only", &distinct, Work::Accept, ACCEPT_RATE),
+        ("100 keys", &keyed, Work::Deliver, EVENT_RATE),
+        ("distinct keys", &distinct, Work::Deliver, EVENT_RATE),
+    ] {
+        let setups = [(name, old, events, work), (name, new, events, work)];
+        let [before, after] = alternate(&setups, rounds, SECOND).await?;
+        let pairs = before.iter().zip(&after).map(|(a, b)| {
+            [
+                a[rate],
+                b[rate],
+                b[rate] / a[rate],
+                a[CPU],
+                b[CPU],
+                b[CPU] / a[CPU],
+            ]
+        });
+        table.push(name, medians(&pairs.collect::<Vec<_>>()));
+    }
+    println!(
+        "{}, medians of {rounds} rounds. A is {}, and B is {}.\n\n{table}",
+        report::machine(),
+        programs[0],
+        programs[1]
+    );
+    Ok(())
+}

@@ -1,0 +1,93 @@
+//! Looks for pauses and growth in a long open loop at half of the maximum rate, while the application consumes the events.
+
+use std::time::{Duration, Instant};
+
+use super::{Deployment, EVENT_RATE, SECOND, SUPPLY, Server, Work, alternate, half};
+use crate::ms;
+use crate::open_loop::{Latencies, WARM_UP};
+use crate::program::disk_use;
+use crate::provider::{DISTINCT, Events};
+use crate::queue::Result;
+use crate::report::{self, MISSING, Table, float, mebibytes, medians};
+
+const COLUMNS: [&str; 8] = [
+    "p50 ms",
+    "p99 ms",
+    "p99.9 ms",
+    "max ms",
+    "p99.9 / p99",
+    "RSS MiB",
+    "disk MiB",
+    "delivered",
+];
+
+fn row(latencies: &Latencies, [memory, disk, delivered]: [f64; 3]) -> [f64; 8] {
+    let [p50, p99, p999, max] = [500, 990, 999, 1000].map(|part| ms(latencies.permille(part)));
+    [p50, p99, p999, max, p999 / p99, memory, disk, delivered]
+}
+
+/// Returns the end of each minute, with the memory, the disk use and the number of delivered events at that time.
+async fn sample(
+    deployment: &Deployment,
+    began: Instant,
+    seconds: u32,
+) -> Result<Vec<(Instant, [f64; 3])>> {
+    let mut samples = Vec::new();
+    for minute in 1..=seconds.div_ceil(60) {
+        let end = began + SECOND * seconds.min(minute * 60);
+        tokio::time::sleep_until(end.into()).await;
+        // This thread also sends the load, so it must not wait for the disk.
+        let directory = deployment.directory.path().to_owned();
+        let disk = mebibytes(tokio::task::spawn_blocking(move || disk_use(&directory)).await?);
+        let memory = deployment.program.mebibytes("VmRSS:")?;
+        eprintln!("minute {minute}: {memory:.0} MiB of memory, {disk:.0} MiB on disk");
+        samples.push((
+            end,
+            [memory, disk, float(deployment.application.received())],
+        ));
+    }
+    Ok(samples)
+}
+
+#[tokio::main(flavor = "current_thread")]
+pub async fn measure(program: &str, seconds: u32) -> Result<()> {
+    let server = Server::Hookgate {
+        program,
+        history: false,
+    };
+    let events = Events::sign(SUPPLY, DISTINCT);
+    let [rounds] = alternate(
+        &[("the maximum rate", server, &events, Work::Deliver)],
+        3,
+        SECOND,
+    )
+    .await?;
+    let rate = half(medians(&rounds)[EVENT_RATE]);
+    // The additional second covers the warm-up.
+    let events = Events::sign(rate * (seconds + 1), DISTINCT);
+    let deployment = server.start(&events, Work::Deliver).await?;
+    let mut provider = deployment.provider.clone();
+    let mut start = Instant::now() + WARM_UP;
+    let (latencies, samples) = tokio::try_join!(
+        provider.open_loop(rate, Duration::from_secs(seconds.into())),
+        sample(&deployment, start, seconds)
+    )?;
+    // Wait first, because the application does not respond while the table is calculated.
+    let outcome = match latencies.failed {
+        0 => deployment.application.wait_for(&provider).await,
+        failed => Err(format!("{failed} events were not accepted").into()),
+    };
+    let mut table = Table::new("minute", COLUMNS);
+    for (index, (end, sizes)) in samples.into_iter().enumerate() {
+        let minute = latencies.within(std::slice::from_ref(&(start..end)));
+        table.push((index + 1).to_string(), row(&minute, sizes));
+        start = end;
+    }
+    table.push("all", row(&latencies, [MISSING; 3]));
+    println!(
+        "{}, commit {}, responses at {rate} events/s for {seconds} s\n\n{table}",
+        report::machine(),
+        report::commit()
+    );
+    outcome
+}

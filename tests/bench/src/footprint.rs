@@ -1,0 +1,114 @@
+//! Measures start time and memory: when idle, with idle connections, with many [`tenants`], and with a [`deep_queue`].
+
+pub mod deep_queue;
+pub mod tenants;
+
+use std::time::{Duration, Instant};
+
+use rustix::process::{Resource, getrlimit, setrlimit};
+use tokio::net::TcpListener;
+use tokio::time::sleep;
+
+use crate::api::{API, Connection, KEY};
+use crate::ms;
+use crate::open_loop::{connect, status};
+use crate::program::{HEAD, Program, SOURCE, destination, github_event};
+use crate::queue::Result;
+use crate::report::{Table, medians};
+
+/// The settings for a program that is started several times.
+const RESTARTS: &str = "plugins.cache = 'compiled'\nserver.drain_delay = '0s'\n";
+
+/// The time for background work to finish before memory is read.
+const SETTLE: Duration = Duration::from_secs(1);
+
+/// Compares the gateway alone with the worker, history, API, console, payload store, queue listener and tracing all on.
+#[tokio::main(flavor = "current_thread")]
+pub async fn idle(program: &str) -> Result<()> {
+    let unused = TcpListener::bind("127.0.0.1:0").await?;
+    let url = format!("https://{}", unused.local_addr()?);
+    let alone = format!("{HEAD}{RESTARTS}[tenants.t]\n{SOURCE}");
+    let everything = format!(
+        "{API}history = {{}}\npayloads.directory = 'payloads'\n\
+         queue.listen = {{ address = '127.0.0.1:0', access_keys.ladder = 'env:SECRET' }}\n{alone}{}",
+        destination(&url)
+    );
+    let mut table = Table::new("setup", ["ready ms", "RSS MiB", "anonymous MiB"]);
+    for (name, text, variables) in [
+        ("gateway alone", alone, Vec::new()),
+        (
+            "every subsystem",
+            everything,
+            vec![("OTEL_EXPORTER_OTLP_ENDPOINT", url.as_str())],
+        ),
+    ] {
+        let directory = tempfile::tempdir()?;
+        std::fs::write(directory.path().join("key"), KEY)?;
+        let config = directory.path().join("hookgate.toml");
+        let start = || Program::start_with(program, "serve", &config, &text, &variables);
+        // The first start fills the cache and creates the stores.
+        start()?.stop()?;
+        let mut rounds = Vec::new();
+        for _ in 0..5 {
+            let began = Instant::now();
+            let gateway = start()?;
+            let ready = ms(began.elapsed());
+            sleep(SETTLE).await;
+            rounds.push([
+                ready,
+                gateway.mebibytes("VmRSS:")?,
+                gateway.mebibytes("RssAnon:")?,
+            ]);
+            gateway.stop()?;
+        }
+        table.push(name, medians(&rounds));
+    }
+    table.print();
+    Ok(())
+}
+
+/// Opens a connection and sends one delivery. The event is always the same, so that the stores do not grow.
+async fn used_connection(gateway: &Program) -> Result<Connection> {
+    let mut connection = connect(gateway.addresses[0]).await?;
+    match status(&mut connection, github_event("t", 0, 0)).await {
+        Some(code) if code.is_success() => Ok(connection),
+        other => Err(format!("a delivery got the status {other:?}").into()),
+    }
+}
+
+/// Measures the memory of keep-alive connections, without the kernel's socket buffers.
+#[tokio::main(flavor = "current_thread")]
+pub async fn connections(program: &str, count: u32) -> Result<()> {
+    let mut files = getrlimit(Resource::Nofile);
+    files.current = files.maximum;
+    setrlimit(Resource::Nofile, files)?;
+    let directory = tempfile::tempdir()?;
+    let text = format!(
+        "{HEAD}{RESTARTS}server.max_connections = {}\n[tenants.t]\n{SOURCE}",
+        count + 1
+    );
+    // Otherwise the connections would reuse the memory that compiling the plugin has freed.
+    Program::serve(program, directory.path(), &text)?.stop()?;
+    let gateway = Program::serve(program, directory.path(), &text)?;
+    let mut open = vec![used_connection(&gateway).await?];
+    sleep(SETTLE).await;
+    let before = gateway.mebibytes("VmRSS:")?;
+    for _ in 0..count {
+        open.push(used_connection(&gateway).await?);
+    }
+    sleep(SETTLE * 3).await;
+    let after = gateway.mebibytes("VmRSS:")?;
+    if open.iter().any(Connection::is_closed) {
+        return Err("the gateway closed an idle connection".into());
+    }
+    let mut table = Table::new(
+        "idle connections",
+        ["RSS MiB before", "RSS MiB after", "KiB each"],
+    );
+    table.push(
+        count.to_string(),
+        [before, after, (after - before) * 1024.0 / f64::from(count)],
+    );
+    table.print();
+    Ok(())
+}

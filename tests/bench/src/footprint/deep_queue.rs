@@ -1,0 +1,100 @@
+//! Measures the disk use, memory and start time of a deep embedded queue. Its files are in the page cache at each start.
+
+use std::time::{Duration, Instant};
+
+use tokio::time::sleep;
+
+use super::{RESTARTS, SETTLE};
+use crate::ms;
+use crate::program::{HEAD, Program, SOURCE, UNLIMITED, disk_use};
+use crate::provider::{BODY_LENGTH, DISTINCT, Events, Provider};
+use crate::queue::{Result, filled, message};
+use crate::report::{MISSING, Table, float, mebibytes};
+
+const CONNECTIONS: usize = 256;
+/// The number of events that are accepted just before the kill, so that there is something to recover.
+const BEFORE_KILL: u32 = 5000;
+
+#[derive(Clone, Copy)]
+pub enum Fill {
+    /// This program writes messages without claims, which is fastest. The gateway must be of the same commit.
+    Messages,
+    /// The gateway accepts deliveries, so it also stores a claim for each message.
+    Deliveries,
+}
+
+#[tokio::main]
+pub async fn measure(program: &str, depth: u32, fill: Fill) -> Result<()> {
+    let text = format!("{HEAD}{RESTARTS}{UNLIMITED}[tenants.t]\n{SOURCE}");
+    let began = Instant::now();
+    let (directory, deliveries, message_size) = match fill {
+        Fill::Messages => (
+            filled(depth, DISTINCT).await?,
+            0,
+            float(message(depth / 2, DISTINCT).size() as u64),
+        ),
+        Fill::Deliveries => (tempfile::tempdir()?, depth, MISSING),
+    };
+    let gateway = Program::serve(program, directory.path(), &text)?;
+    let mut provider = Provider::new(
+        gateway.addresses[0],
+        &Events::sign(deliveries + 2 * BEFORE_KILL, DISTINCT),
+    );
+    provider
+        .closed_loop(CONNECTIONS, Duration::MAX, deliveries)
+        .await?;
+    let seconds = began.elapsed().as_secs_f64();
+    let bytes = disk_use(&directory.path().join("data"));
+    let each = float(bytes) / f64::from(depth);
+    let mut table = Table::new(
+        "messages",
+        [
+            "filled in s",
+            "disk MiB",
+            "ratio to bodies",
+            "ratio to messages",
+            "RSS MiB",
+        ],
+    );
+    table.push(
+        depth.to_string(),
+        [
+            seconds,
+            mebibytes(bytes),
+            each / float(BODY_LENGTH as u64),
+            each / message_size,
+            gateway.mebibytes("VmRSS:")?,
+        ],
+    );
+    table.print();
+    gateway.stop()?;
+
+    let mut table = Table::new(
+        "start after",
+        [
+            "ready ms",
+            "first accept ms",
+            "RSS MiB",
+            "anonymous MiB",
+            "peak RSS MiB",
+        ],
+    );
+    for name in ["a clean stop", "a kill"] {
+        let began = Instant::now();
+        let gateway = Program::serve(program, directory.path(), &text)?;
+        let ready = ms(began.elapsed());
+        provider.address = gateway.addresses[0];
+        provider.closed_loop(1, Duration::MAX, 1).await?;
+        let accepted = ms(began.elapsed());
+        sleep(SETTLE).await;
+        let [resident, anonymous, peak] =
+            ["VmRSS:", "RssAnon:", "VmHWM:"].map(|field| gateway.mebibytes(field));
+        table.push(name, [ready, accepted, resident?, anonymous?, peak?]);
+        provider
+            .closed_loop(CONNECTIONS, Duration::MAX, BEFORE_KILL)
+            .await?;
+        // Dropping the program kills it.
+    }
+    table.print();
+    Ok(())
+}

@@ -1,0 +1,126 @@
+//! Compares one tenant with many in the configuration file. Each has four sources, and one of them gets the events.
+
+use std::time::{Duration, Instant};
+
+use rustix::process::Signal;
+use tempfile::TempDir;
+use tokio::time::sleep;
+
+use super::{RESTARTS, SETTLE};
+use crate::ms;
+use crate::open_loop::{attempt, connect};
+use crate::program::{HEAD, Program, SOURCE, UNLIMITED, github_event};
+use crate::provider::{CONNECTIONS, DISTINCT, Events, Provider};
+use crate::queue::Result;
+use crate::report::{Table, float, medians};
+
+const ROUNDS: u32 = 8;
+const EVENTS: u32 = 10_000;
+
+/// Returns a configuration in which `first` is the name of the first source of the tenant `t`.
+fn config(tenants: u32, settings: &str, first: &str) -> String {
+    let sources = |first: &str| {
+        [first, "a", "b", "c"]
+            .map(|name| SOURCE.replace("sources.gh", &format!("sources.{name}")))
+            .concat()
+    };
+    let usual = sources("gh");
+    let others: String = (1..tenants)
+        .map(|n| format!("[tenants.t{n}]\n{usual}"))
+        .collect();
+    format!(
+        "{HEAD}{RESTARTS}{UNLIMITED}{settings}[tenants.t]\n{}{others}",
+        sources(first)
+    )
+}
+
+/// Starts a gateway, renames one source, scrapes the metrics, and adds the figures to the table.
+async fn start(
+    program: &str,
+    tenants: u32,
+    settings: &str,
+    table: &mut Table<6>,
+) -> Result<(Program, TempDir)> {
+    let directory = tempfile::tempdir()?;
+    // The first start fills the cache.
+    Program::serve(program, directory.path(), &config(1, settings, "old"))?.stop()?;
+    let (text, began) = (config(tenants, settings, "old"), Instant::now());
+    let gateway = Program::serve(program, directory.path(), &text)?;
+    let ready = ms(began.elapsed());
+    sleep(SETTLE).await;
+    let before = gateway.mebibytes("VmRSS:")?;
+
+    let changed = directory.path().join("changed");
+    std::fs::write(&changed, config(tenants, settings, "gh"))?;
+    std::fs::rename(changed, directory.path().join("hookgate.toml"))?;
+    let began = Instant::now();
+    gateway.signal(Signal::HUP)?;
+    while !attempt(
+        &mut connect(gateway.addresses[0]).await?,
+        github_event("t", 0, 0),
+    )
+    .await
+    {
+        if began.elapsed() > Duration::from_mins(1) {
+            return Err("the change was not applied".into());
+        }
+        sleep(Duration::from_millis(5)).await;
+    }
+    let reload = ms(began.elapsed());
+    sleep(SETTLE * 2).await;
+    let (after, peak) = (gateway.mebibytes("VmRSS:")?, gateway.mebibytes("VmHWM:")?);
+    let (_, page) = hookgate::http::client::get(gateway.addresses[1], "/metrics").await?;
+    table.push(
+        tenants.to_string(),
+        [
+            ready,
+            reload,
+            before,
+            after,
+            peak,
+            float(page.len() as u64) / 1e6,
+        ],
+    );
+    Ok((gateway, directory))
+}
+
+/// `settings` are further lines for the top of the configuration.
+#[tokio::main(flavor = "current_thread")]
+pub async fn measure(program: &str, tenants: u32, settings: &str) -> Result<()> {
+    let mut table = Table::new(
+        "tenants",
+        [
+            "ready ms",
+            "reload ms",
+            "RSS MiB",
+            "RSS MiB after the reload",
+            "peak RSS MiB",
+            "scrape MB",
+        ],
+    );
+    let one = start(program, 1, settings, &mut table).await?;
+    let many = start(program, tenants, settings, &mut table).await?;
+    table.print();
+
+    let events = Events::sign(ROUNDS * EVENTS, DISTINCT);
+    let mut providers =
+        [&one.0, &many.0].map(|gateway| Provider::new(gateway.addresses[0], &events));
+    let (mut rounds, mut order) = (Vec::new(), [0_usize, 1]);
+    for _ in 0..ROUNDS {
+        let mut rates = [0.0_f64; 2];
+        for index in order {
+            rates[index] = providers[index]
+                .closed_loop(CONNECTIONS, Duration::MAX, EVENTS)
+                .await?;
+        }
+        rounds.push([rates[0], rates[1], rates[1] / rates[0]]);
+        order.reverse();
+    }
+    let mut table = Table::new(
+        "tenants",
+        ["accepts/s with one", "accepts/s with all", "ratio"],
+    );
+    table.push(tenants.to_string(), medians(&rounds));
+    table.print();
+    Ok(())
+}
