@@ -52,7 +52,8 @@ impl TenantQuota {
     /// Continues with the state of the quota that a reload replaces, for each limit that is unchanged.
     pub fn follow(&self, before: &Self) {
         if self.limits.rate.is_some() && self.limits.rate == before.limits.rate {
-            self.limiter.get_or_init(|| before.limiter().cloned());
+            // `before` may be `self`, so calling it from within `get_or_init` would deadlock.
+            let _ = self.limiter.set(before.limiter().cloned());
         }
         if self.limits.max_backlog == before.limits.max_backlog {
             self.is_backlog_full
@@ -89,5 +90,26 @@ impl TenantQuota {
     pub fn observe_backlog(&self, events: u64) -> Option<bool> {
         let is_full = self.limits.max_backlog.is_some_and(|max| events >= max);
         (self.is_backlog_full.swap(is_full, Relaxed) != is_full).then_some(is_full)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unused_quota_can_follow_itself() {
+        let rate = Some(RateLimit {
+            interval: Duration::from_hours(1),
+            burst: NonZeroU32::MIN,
+        });
+        let quota = TenantQuota::new(TenantLimits {
+            rate,
+            ..TenantLimits::default()
+        });
+        quota.follow(&quota);
+        assert!(quota.take().is_ok());
+        quota.follow(&quota);
+        assert!(quota.take().is_err());
     }
 }
