@@ -4,6 +4,7 @@
 //! pooler. A connection is reused only after its work has finished cleanly. Otherwise it is closed, which rolls back
 //! any open transaction.
 
+pub(crate) mod batch;
 mod failure;
 mod parameters;
 mod passfile;

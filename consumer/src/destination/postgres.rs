@@ -3,8 +3,9 @@
 //!
 //! An attempt is a single statement, so it needs one transaction and one round trip, and a worker that crashes or
 //! freezes holds no locks. The statement first inserts a row into `processed_events` (see `take_event` in the
-//! migrations).
+//! migrations). Concurrent attempts may share a statement (see the module `inbox`).
 
+mod inbox;
 #[cfg(test)]
 mod tests;
 
@@ -19,6 +20,7 @@ use crate::guard;
 use crate::outcome::{FailedAttempt, Failure, ResponseCapture};
 use crate::postgres::processed::Processed;
 use crate::postgres::{Database, DatabaseSettings, RequiredVersion, STATEMENT, within};
+use inbox::BatchedInbox;
 
 /// The validated settings of a PostgreSQL destination.
 pub(crate) struct PostgresSettings {
@@ -42,6 +44,8 @@ pub struct Postgres {
     inbox: bool,
     guards_sequence: bool,
     statement: String,
+    /// Set if the destination only inserts into the inbox.
+    batched: Option<Box<BatchedInbox>>,
     timeout: Duration,
     pace: Pace,
 }
@@ -62,11 +66,15 @@ impl Postgres {
              $12::jsonb, $13) event {guard}",
             settings.inbox
         ));
+        let processed = Processed {
+            database,
+            destination: settings.name,
+        };
+        let only_inserts = settings.inbox && call.is_empty() && guard.is_empty();
         Self {
-            processed: Processed {
-                database,
-                destination: settings.name,
-            },
+            batched: only_inserts
+                .then(|| Box::new(BatchedInbox::new(processed.clone(), settings.timeout))),
+            processed,
             function: settings.function,
             inbox: settings.inbox,
             guards_sequence: settings.first_sequence.is_some(),
@@ -128,6 +136,12 @@ impl Deliver for Postgres {
             event.effect(),
             json(&event.context).map_err(FailedAttempt::unsent)?,
         );
+        if let Some(batched) = &self.batched
+            && let Some(is_repeat) = batched.insert(event, &context).await
+        {
+            response.is_repeat = is_repeat?;
+            return Ok(());
+        }
         let sequence = self
             .guards_sequence
             .then(|| guard::sequence(event))

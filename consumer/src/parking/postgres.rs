@@ -4,6 +4,7 @@
 //! removed.
 
 mod backlog;
+mod lookup;
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -35,6 +36,7 @@ pub struct PostgresParking {
     worker: String,
     /// Whether the schema is known to have the backlog's tables.
     has_backlog: Arc<AtomicBool>,
+    lookups: Arc<lookup::LookupBatcher>,
 }
 
 impl PostgresParking {
@@ -44,6 +46,7 @@ impl PostgresParking {
             database: Database::new(settings),
             worker: format!("{:032x}", fastrand::u128(..)),
             has_backlog: Arc::default(),
+            lookups: Arc::default(),
         }
     }
 

@@ -216,3 +216,107 @@ async fn a_failure_to_connect_uses_up_no_attempts_while_the_circuit_is_closed() 
         assert!(matches!(next, NextStep::Retry(_)), "{next:?}");
     }
 }
+
+const TRANSACTIONS: &str =
+    "SELECT count(*), count(DISTINCT xmin::text) FROM hookgate.webhook_events";
+
+/// Delivers the events concurrently, and returns for each whether it was a repeat.
+async fn deliver_all(to: &Postgres, events: &[Event]) -> Vec<Result<bool, Failure>> {
+    let one = async |event: &Event| {
+        let (message, mut response) = (event.whole(), ResponseCapture::default());
+        let event = Event::read(&message).unwrap();
+        let result = to.try_deliver_capturing(&event, &mut response).await;
+        result
+            .map(|()| response.is_repeat)
+            .map_err(|failed| failed.failure)
+    };
+    join_all(events.iter().map(one)).await
+}
+
+fn events(ids: &str) -> Vec<Event> {
+    ids.split(' ').map(|id| sample(id, id, 1)).collect()
+}
+
+#[tokio::test]
+async fn concurrent_events_share_a_transaction_and_get_the_same_rows_as_alone() {
+    let (sql, database) = migrated().await;
+    let (to, mut events) = (Postgres::new(inbox(database)), events("a b NULL b"));
+    events[2].message.group_id = "{'\",\\}".into();
+    for name in ["ce-subject", "content-type", "traceparent"] {
+        events[2]
+            .message
+            .attributes
+            .push((name.into(), name.into()));
+    }
+    deliver(&to, events[0].clone()).await.unwrap();
+    assert_eq!(
+        deliver_all(&to, &events).await,
+        [true, false, false, true].map(Ok)
+    );
+    assert_eq!(sql.ask(TRANSACTIONS).await, "3|2");
+
+    let rows = "SELECT to_jsonb(e) - 'position' FROM hookgate.webhook_events e ORDER BY position";
+    let batched = sql.ask(rows).await;
+    sql.ask("TRUNCATE hookgate.processed_events, hookgate.webhook_events")
+        .await;
+    for event in events {
+        deliver(&to, event).await.unwrap();
+    }
+    assert_eq!(sql.ask(rows).await, batched);
+}
+
+#[tokio::test]
+async fn a_rejected_event_fails_no_other_event_of_its_batch() {
+    let (sql, database) = migrated().await;
+    sql.ask("ALTER TABLE hookgate.webhook_events ADD CHECK (id <> 'b')")
+        .await;
+    let results = deliver_all(&Postgres::new(inbox(database)), &events("a b c")).await;
+    assert!(
+        matches!(
+            results[..],
+            [Ok(false), Err(Failure::Permanent(_)), Ok(false)]
+        ),
+        "{results:?}"
+    );
+    assert_eq!(sql.ask(ROWS).await, "2|2");
+}
+
+#[tokio::test]
+async fn a_function_or_a_trigger_has_a_transaction_for_each_event() {
+    let (sql, database) = migrated().await;
+    let to = Postgres::new(calling(&sql, database.clone(), "NULL").await);
+    assert_eq!(
+        deliver_all(&to, &events("a b")).await,
+        [Ok(false), Ok(false)]
+    );
+    sql.ask(
+        "CREATE FUNCTION wake() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RETURN NULL; END $$;
+         CREATE TRIGGER wake AFTER INSERT ON hookgate.webhook_events EXECUTE FUNCTION wake()",
+    )
+    .await;
+    let to = Postgres::new(inbox(database));
+    assert_eq!(
+        deliver_all(&to, &events("c d")).await,
+        [Ok(false), Ok(false)]
+    );
+    assert_eq!(sql.ask(TRANSACTIONS).await, "4|4");
+}
+
+#[tokio::test]
+async fn no_event_of_a_batch_is_done_before_the_commit_is_durable() {
+    let server = Server::start(
+        "synchronous_commit = off\nsynchronous_standby_names = '*'",
+        &[],
+    )
+    .unwrap();
+    let (sql, database) = migrated_at(&server).await;
+    let to = Postgres::new(PostgresSettings {
+        timeout: Duration::from_secs(1),
+        ..inbox(database)
+    });
+    let late = Err(Failure::transient(
+        "the transaction did not finish within 1s",
+    ));
+    assert_eq!(deliver_all(&to, &events("a b")).await, [late.clone(), late]);
+    until(&sql, TRANSACTIONS, "2|1").await;
+}

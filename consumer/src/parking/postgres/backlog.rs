@@ -29,17 +29,6 @@ pub(super) const TABLES: [&str; 4] = [
 
 const HAS_TABLES: &str = "SELECT to_regclass('{schema}.backlog_keys') IS NOT NULL";
 
-const LOOKUP: &str = "
-    SELECT EXISTS (SELECT FROM {schema}.parked_keys WHERE key = $1),
-        (SELECT done FROM {schema}.parking_progress WHERE effect = $2),
-        ARRAY(SELECT record FROM {schema}.backlog_keys WHERE key = $1 ORDER BY destination)";
-
-/// The lookup before the migration. It also notices the migration, after which another worker may start a backlog.
-const LOOKUP_WITHOUT_TABLES: &str = "
-    SELECT EXISTS (SELECT FROM {schema}.parked_keys WHERE key = $1),
-        (SELECT done FROM {schema}.parking_progress WHERE effect = $2),
-        to_regclass('{schema}.backlog_keys') IS NOT NULL";
-
 /// The first key of the locks is `back` in ASCII.
 const LOCK: &str = "
     SELECT pg_advisory_xact_lock(1650549611, number)
@@ -263,33 +252,7 @@ impl BacklogStore for PostgresParking {
     }
 
     async fn lookup(&self, key: &str, effect: &str) -> Result<KeyLookup, ParkingError> {
-        loop {
-            let has_tables = self.has_backlog.load(Relaxed);
-            let statement = if has_tables {
-                LOOKUP
-            } else {
-                LOOKUP_WITHOUT_TABLES
-            };
-            let row = self.read(statement, &[&key, &effect]).await?.pop();
-            let row =
-                row.ok_or_else(|| ParkingError::damaged("the lookup of a key returned no row"))?;
-            let records: Vec<&str> = if has_tables {
-                row.try_get(2)?
-            } else if row.try_get(2)? {
-                self.has_backlog.store(true, Relaxed);
-                continue;
-            } else {
-                Vec::new()
-            };
-            return Ok(KeyLookup {
-                may_be_parked: row.try_get(0)?,
-                done: row.try_get::<_, Option<_>>(1)?.unwrap_or_default(),
-                records: records
-                    .into_iter()
-                    .map(serde_json::from_str)
-                    .collect::<Result<_, _>>()?,
-            });
-        }
+        self.look_up(key, effect).await
     }
 
     async fn records(&self, key: &str) -> Result<Vec<KeyRecord>, ParkingError> {

@@ -23,6 +23,7 @@ everywhere! {
     the_largest_entries_come_back_as_they_were
     pauses_are_stored_with_their_length
     concurrent_writers_agree_with_a_model
+    concurrent_lookups_get_their_own_results
 }
 
 const NOW: AddReason = AddReason::Waiting(Duration::ZERO, None);
@@ -519,4 +520,21 @@ async fn a_database_has_no_backlog_until_its_migration_and_running_workers_keep_
         !BacklogSettings::read(store).await.unwrap().is_enabled,
         "an older worker may be running"
     );
+}
+
+async fn concurrent_lookups_get_their_own_results(parking: &impl Parking) {
+    let backlog = worker(parking);
+    fill(parking, "a", 1).await;
+    add(&backlog, "app", entry("b", 1, NOW)).await;
+    parking.progress("c", &["app".to_owned()]).await.unwrap();
+    let summary = async |name: &str| {
+        let found = backlog.store.lookup(name, name).await.ok()?;
+        Some((found.may_be_parked, found.records.len(), found.done.len()))
+    };
+    // PostgreSQL rejects the last name.
+    for last in ["e", "\0"] {
+        let found = futures_util::future::join_all(["a", "b", "c", "d", last].map(&summary)).await;
+        let expected = [(true, 0, 0), (false, 1, 0), (false, 0, 1), (false, 0, 0)];
+        assert_eq!(found[..4], expected.map(Some));
+    }
 }
