@@ -16,6 +16,7 @@ pub mod reader;
 pub mod s3;
 pub mod secret_cache;
 pub mod secrets;
+mod signer;
 pub mod sigv4;
 
 use std::time::Duration;
@@ -30,6 +31,7 @@ use crate::proxy::Proxy;
 pub use connector::{AwsHttpClient, SkewMonitor};
 pub use endpoint::queue_region;
 pub use error::{CallFailure, failure, is_throttle};
+pub use signer::CachingSigner;
 
 /// The lower bound of the SDK's operation timeout. Callers apply shorter timeouts to time-critical calls.
 const SILENCE: Duration = Duration::from_secs(5);

@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use aws_config::SdkConfig;
 use aws_sdk_sqs::Client;
-use hookgate_net::aws::{AwsHttpClient, AwsSettings, SkewMonitor};
+use hookgate_net::aws::{AwsHttpClient, AwsSettings, CachingSigner, SkewMonitor};
 use hookgate_process::clock::Deadline;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
@@ -87,6 +87,7 @@ impl SqsQueue {
     /// Creates the queue client and spawns its batch sender on the current runtime. Makes no network calls.
     pub fn new(shared: &SdkConfig, settings: &SqsSettings, compared: SkewMonitor) -> Self {
         let config = aws_sdk_sqs::config::Builder::from(shared)
+            .push_auth_scheme(CachingSigner::default())
             .http_client(AwsHttpClient::client(
                 settings.timeout,
                 Some(compared),

@@ -19,7 +19,9 @@ use aws_sdk_dynamodb::operation::put_item::PutItemError;
 use aws_sdk_dynamodb::operation::update_item::UpdateItemError;
 use aws_sdk_dynamodb::types::ReturnValuesOnConditionCheckFailure;
 use aws_smithy_runtime_api::client::orchestrator::HttpResponse;
-use hookgate_net::aws::{self, AwsHttpClient, AwsSettings, CallFailure, SkewMonitor};
+use hookgate_net::aws::{
+    self, AwsHttpClient, AwsSettings, CachingSigner, CallFailure, SkewMonitor,
+};
 use hookgate_process::clock::SharedClock;
 
 use super::{
@@ -61,6 +63,7 @@ impl DynamoStore {
     pub fn new(shared: &SdkConfig, settings: &DynamoSettings, compared: SkewMonitor) -> Self {
         let clock = SharedClock::clone(&compared.1);
         let config = aws_sdk_dynamodb::config::Builder::from(shared)
+            .push_auth_scheme(CachingSigner::default())
             .http_client(AwsHttpClient::client(
                 settings.timeout,
                 Some(compared),

@@ -1,0 +1,142 @@
+//! Compares the requests of two SDK clients, one of which uses the SDK's own signer. Nothing is sent.
+
+use std::collections::BTreeMap;
+use std::sync::mpsc;
+
+use aws_sdk_sts::config::retry::RetryConfig;
+use aws_sdk_sts::config::{Builder, IdentityCache, Region};
+use aws_sdk_sts::{Client, Config};
+use aws_smithy_async::time::StaticTimeSource;
+use aws_smithy_runtime_api::client::http::{
+    HttpConnector, HttpConnectorFuture, SharedHttpConnector, http_client_fn,
+};
+use aws_smithy_runtime_api::client::result::ConnectorError;
+
+use super::*;
+
+/// One second before midnight UTC, when the signing key changes.
+const START: Duration = Duration::from_secs(20_000 * 86_400 - 1);
+
+#[derive(Debug)]
+struct HeaderRecorder(mpsc::Sender<Headers>);
+
+impl HttpConnector for HeaderRecorder {
+    fn call(&self, request: HttpRequest) -> HttpConnectorFuture {
+        self.0.send(request.headers().clone()).unwrap();
+        HttpConnectorFuture::ready(Err(ConnectorError::user("recorded".into())))
+    }
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Call {
+    ms: u64,
+    url: &'static str,
+    secret: &'static str,
+    token: Option<&'static str>,
+    header: &'static str,
+    body: &'static str,
+}
+
+const FIRST: Call = Call {
+    ms: 900,
+    url: "https://service.test",
+    secret: "secret",
+    token: Some("token"),
+    header: "a",
+    body: "first",
+};
+
+fn client(config: Builder) -> Client {
+    let (sender, _) = mpsc::channel();
+    let config = recording(config, sender)
+        .behavior_version_latest()
+        .region(Region::new("eu-central-1"))
+        .retry_config(RetryConfig::disabled())
+        .identity_cache(IdentityCache::no_cache());
+    Client::from_conf(config.build())
+}
+
+fn recording(config: Builder, sender: mpsc::Sender<Headers>) -> Builder {
+    let connector = SharedHttpConnector::new(HeaderRecorder(sender));
+    config.http_client(http_client_fn(move |_, _| connector.clone()))
+}
+
+async fn headers(client: &Client, call: Call) -> BTreeMap<String, String> {
+    let (sender, recorded) = mpsc::channel();
+    let time = SystemTime::UNIX_EPOCH + START + Duration::from_millis(call.ms);
+    let credentials = Credentials::new("id", call.secret, call.token.map(Into::into), None, "test");
+    let config = recording(Config::builder(), sender)
+        .time_source(StaticTimeSource::new(time))
+        .credentials_provider(credentials)
+        .endpoint_url(call.url);
+    let request = client
+        .get_access_key_info()
+        .access_key_id(call.body)
+        .customize()
+        .config_override(config)
+        .mutate_request(move |request| drop(request.headers_mut().insert("x-test", call.header)));
+    request.send().await.unwrap_err();
+    let mut headers = recorded.try_recv().unwrap();
+    headers.remove("amz-sdk-invocation-id");
+    headers
+        .iter()
+        .map(|(name, value)| (name.into(), value.into()))
+        .collect()
+}
+
+/// Asserts that the second call has exactly the headers that the SDK would give it at the time `ms`.
+async fn assert_signed_at(ms: u64, first: Call, second: Call) {
+    let own = client(Config::builder().push_auth_scheme(CachingSigner::default()));
+    headers(&own, first).await;
+    let expected = headers(&client(Config::builder()), Call { ms, ..second }).await;
+    assert!(expected.contains_key(AUTHORIZATION));
+    assert_eq!(headers(&own, second).await, expected, "{second:?}");
+}
+
+#[tokio::test]
+async fn another_body_within_a_second_is_signed_with_the_first_timestamp() {
+    for (token, url) in [
+        (FIRST.token, FIRST.url),
+        (None, "http://service.test:8000/"),
+    ] {
+        let first = Call {
+            url,
+            token,
+            ..FIRST
+        };
+        let (ms, body) = (1899, "a longer body");
+        assert_signed_at(first.ms, first, Call { ms, body, ..first }).await;
+    }
+}
+
+#[tokio::test]
+async fn any_other_difference_is_left_to_the_sdk() {
+    let changes: [fn(&mut Call); 6] = [
+        |call| call.ms = 1900,
+        |call| call.url = "https://other.test",
+        |call| call.secret = "rotated",
+        |call| call.token = Some("renewed"),
+        |call| call.token = None,
+        |call| call.header = "b",
+    ];
+    let later = Call { ms: 1100, ..FIRST };
+    for change in changes {
+        let mut second = later;
+        change(&mut second);
+        assert_signed_at(second.ms, FIRST, second).await;
+    }
+    // The clock was set back.
+    assert_signed_at(FIRST.ms, later, FIRST).await;
+}
+
+#[tokio::test]
+async fn a_request_that_the_template_cannot_reproduce_is_left_to_the_sdk() {
+    for (url, header) in [("https://service.test/path", "a"), (FIRST.url, "a  b")] {
+        let first = Call {
+            url,
+            header,
+            ..FIRST
+        };
+        assert_signed_at(1100, first, Call { ms: 1100, ..first }).await;
+    }
+}
