@@ -250,6 +250,8 @@ pub struct ReadySource {
     pub long_until: AtomicU64,
     /// The recent rejections by the plugin.
     pub rejections: RejectionRate,
+    /// A digest of the secrets' values. Without it, every reload builds the source again.
+    pub secrets_digest: Option<[u8; 32]>,
 }
 
 /// The rules for distinguishing a source's events from each other, derived from the provider's manifest and the

@@ -129,6 +129,7 @@ pub(crate) fn source(
             unguarded: Vec::new(),
             long_until: AtomicU64::default(),
             rejections: RejectionRate::default(),
+            secrets_digest: None,
         }),
         policy,
     }

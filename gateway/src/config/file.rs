@@ -279,9 +279,10 @@ pub(crate) enum Redelivery {
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Tenant {
+    // Boxed, because each tenant's map has room for at least 11 values.
     /// The tenant's sources, by name. Source names follow the same rules as tenant names. Each source is served at
     /// `/in/TENANT/SOURCE`.
-    pub sources: BTreeMap<String, Source>,
+    pub sources: BTreeMap<String, Box<Source>>,
     /// The tenant's own limits.
     pub limits: Limits,
     /// The tenant's destinations, by name.

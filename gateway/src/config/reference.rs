@@ -63,7 +63,7 @@ fn section(page: &mut String, all: &BTreeMap<String, Section>, path: &str, name:
     let this = &all[name];
     let subsection = |key: &Key| {
         let values = key.rust_type.strip_prefix("BTreeMap<String, ");
-        let values = values.map(|values| values.trim_end_matches('>'));
+        let values = values.map(|values| values.trim_start_matches("Box<").trim_end_matches('>'));
         let placeholder = values.map_or(String::new(), |values| {
             format!(".{}", values.to_uppercase())
         });

@@ -63,7 +63,7 @@ pub(super) fn proxies(server: &Server, problems: &mut Problems) -> TrustedProxie
 }
 
 /// A source's restrictions on senders, before the certificate authority is read.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct SenderSettings {
     addresses: Option<AddressRanges>,
     certificate: Option<ClientCertificate>,

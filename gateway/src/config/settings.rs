@@ -20,7 +20,7 @@ use hookgate_plugin_host::{SandboxLimits, SignedBody};
 use super::api::ApiSettings;
 use super::listen::ConsumerSettings;
 use super::problem::KeyPath;
-use super::secret::SecretRef;
+use super::secret::{SecretMap, SecretRef};
 use super::senders::SenderSettings;
 use super::tls::{CertificateSettings, TlsListener};
 use crate::delivery::{Name, Ordering};
@@ -367,7 +367,7 @@ impl BackendSettings {
 }
 
 /// The settings of one source, derived from the configuration without its plugin or secrets.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 #[allow(
     clippy::struct_excessive_bools,
     reason = "the options are independent of each other"
@@ -384,7 +384,7 @@ pub struct SourceSettings {
     /// The plugin's name.
     pub plugin: String,
     /// References to the active values of each secret, by secret name.
-    pub secrets: BTreeMap<String, Vec<SecretRef>>,
+    pub secrets: SecretMap,
     /// Overrides of the plugin's key forms, by secret name.
     pub key_forms: BTreeMap<String, KeyForm>,
     /// The source's URL as registered with the provider.

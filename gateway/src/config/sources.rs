@@ -7,6 +7,7 @@ mod handshakes;
 mod options;
 mod payloads;
 mod plugins;
+mod previous;
 mod secrets;
 mod signatures;
 mod trials;
@@ -33,6 +34,7 @@ use secrets::SourceSecrets;
 use trials::PassedTrials;
 
 pub use plugins::PluginCatalog;
+pub use previous::PreviousSources;
 
 impl LoadedConfig {
     /// Builds the snapshot of all sources and returns it with their problems. A source with an error is marked
@@ -44,19 +46,38 @@ impl LoadedConfig {
         telemetry: &Telemetry,
         keys: Option<&Arc<KeyCache>>,
     ) -> (Tenants, Problems) {
-        let (sources, problems) = self.build_sources(
-            &self.settings.sources,
-            plugins,
-            environment,
-            &SourceContext { keys, telemetry },
-        );
+        let context = SourceContext { keys, telemetry };
+        self.tenants_after(&PreviousSources::default(), plugins, environment, &context)
+    }
+
+    /// Like [`Self::tenants`], but keeps the previous sources that have not changed.
+    pub fn tenants_after(
+        &self,
+        previous: &PreviousSources<'_>,
+        plugins: &impl PluginCatalog,
+        environment: &impl Environment,
+        context: &SourceContext<'_>,
+    ) -> (Tenants, Problems) {
+        let (mut sources, mut changed) = (Vec::new(), Vec::new());
+        for settings in self.settings.sources.iter() {
+            match previous.unchanged(settings, plugins, environment) {
+                Some(source) => sources.push(source),
+                None => changed.push(settings),
+            }
+        }
+        let (built, problems) =
+            self.build_sources(changed.iter().copied(), plugins, environment, context);
+        for (mut source, settings) in built.into_iter().zip(changed) {
+            source.quota = previous.quota(settings).unwrap_or(source.quota);
+            sources.push(Arc::new(source));
+        }
         (sources.into_iter().collect(), self.located(problems))
     }
 
     /// Builds these sources, which need not be in the file.
-    pub fn build_sources(
+    pub fn build_sources<'a>(
         &self,
-        sources: &[SourceSettings],
+        sources: impl IntoIterator<Item = &'a SourceSettings>,
         plugins: &impl PluginCatalog,
         environment: &impl Environment,
         about: &SourceContext<'_>,
@@ -88,7 +109,7 @@ impl LoadedConfig {
                 tenant_version: None,
             }
         };
-        let sources = sources.iter().map(&mut build).collect();
+        let sources = sources.into_iter().map(&mut build).collect();
         (sources, problems)
     }
 }
@@ -143,7 +164,8 @@ fn prepare(
     }
     let mut options = with_defaults(manifest, source);
     options.extend(key_names(source, manifest, &options, environment));
-    let ready = ready(
+    let digest = secrets.digest;
+    let mut ready = ready(
         source,
         Arc::clone(&plugin),
         secrets,
@@ -153,6 +175,9 @@ fn prepare(
     );
     let found = options::try_out(source, &ready, &path, trials)
         .map(|found| options::merged(found, &mut problems));
+    // Each reload repeats warnings, and reads certificate authorities again.
+    let can_be_kept = problems.is_empty() && found.is_none() && ready.senders.certificate.is_none();
+    ready.secrets_digest = can_be_kept.then_some(digest);
     let state = match &found {
         Some(error) if error.severity == Severity::Error => Err(unavailable([error])),
         _ => Ok(ready),
@@ -223,6 +248,7 @@ fn ready(
         unguarded,
         long_until: AtomicU64::default(),
         rejections: RejectionRate::default(),
+        secrets_digest: None,
     }
 }
 
@@ -388,7 +414,7 @@ fn key_hosts(source: &SourceSettings, manifest: &Manifest, path: &KeyPath) -> Ve
         let hint =
             format!("write it as key_hosts = [\"{all}\"], or list only the hosts that you use");
         // This is only a warning if a token is configured, because a plugin may accept a token instead of a signature.
-        let problem = match source.secrets.is_empty() {
+        let problem = match source.secrets.entries().is_empty() {
             true => Problem::error(path, what),
             false => Problem::warning(path, what),
         };

@@ -3,6 +3,7 @@
 mod backends;
 mod console;
 mod document;
+mod reloads;
 mod routes;
 mod secrets;
 mod sources;

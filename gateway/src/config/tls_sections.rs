@@ -32,7 +32,7 @@ pub(crate) struct Acme {
 }
 
 /// Requires a [client certificate](../guides/tls.md#client-certificates) in addition to the plugin's check. Other senders get 403.
-#[derive(Debug, Clone, Default, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct ClientCertificate {
     /// The certificate authorities in PEM format: a file path, a secret reference or the text itself. Required.

@@ -30,6 +30,8 @@ pub type PinnedDigests = BTreeMap<String, FileDigest>;
 pub struct Registry {
     plugins: BTreeMap<String, (Arc<WasmPlugin>, FileDigest)>,
     compiled: HashMap<FileDigest, Arc<WasmPlugin>>,
+    /// Each preset's base, and the provider that was made from it.
+    presets: HashMap<FileDigest, [Arc<WasmPlugin>; 2]>,
     /// The file that claims each provider name, whether or not it loaded successfully.
     files: BTreeMap<String, PathBuf>,
     /// The errors of built-in providers that are needed but could not be loaded.
@@ -238,8 +240,9 @@ impl Registry {
                 Some(shipped) => self.shipped(loader, shipped)?.0,
                 None => self.named(loader, &preset.of)?,
             };
-            let plugin = Arc::new(of.with_manifest(preset.manifest(of.manifest())?));
-            self.add(plugin, digest.unwrap_or_default(), loader.pins, &path)
+            let digest = digest.unwrap_or_default();
+            let plugin = self.derived(loader, &preset, digest, of)?;
+            self.add(plugin, digest, loader.pins, &path)
         });
         self.note(path, digest, added);
     }
@@ -285,8 +288,23 @@ impl Registry {
         }
         let preset = Preset::parse(shipped.bytes())?;
         let of = self.named(loader, &preset.of)?;
-        let plugin = of.with_manifest(preset.manifest(of.manifest())?);
-        Ok((Arc::new(plugin), digest))
+        Ok((self.derived(loader, &preset, digest, of)?, digest))
+    }
+
+    /// Applies a preset to its base. If neither has changed, returns the previous provider, so that its sources are kept.
+    fn derived(
+        &mut self,
+        loader: Loader<'_>,
+        preset: &Preset,
+        digest: FileDigest,
+        base: Arc<WasmPlugin>,
+    ) -> Result<Arc<WasmPlugin>, LoadError> {
+        let plugin = match loader.before.presets.get(&digest) {
+            Some([before, plugin]) if Arc::ptr_eq(before, &base) => Arc::clone(plugin),
+            _ => Arc::new(base.with_manifest(preset.manifest(base.manifest())?)),
+        };
+        self.presets.insert(digest, [base, Arc::clone(&plugin)]);
+        Ok(plugin)
     }
 
     fn compiled(

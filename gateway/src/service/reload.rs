@@ -293,7 +293,7 @@ impl Reloader {
             has_worker: self.worker.slot.get().is_some(),
             clock: &self.gateway.clock,
             telemetry,
-            running: Some((&self.sandbox, &old)),
+            running: Some((&self.sandbox, &old, &tenants)),
         };
         let mut change = ReloadPolicy {
             before: &old.registry,

@@ -18,6 +18,7 @@ use hookgate_process::clock::SharedClock;
 use super::ActiveConfig;
 use super::consumers::ConsumerListenerConfig;
 use crate::config::aws_environment::AwsEnvironment;
+use crate::config::sources::{PreviousSources, SourceContext};
 use crate::config::{self, LoadedConfig, Problems, Role, WorkerParts};
 use crate::providers::registry::Registry;
 use crate::telemetry::SharedTelemetry;
@@ -94,8 +95,8 @@ pub(super) struct StartInputs<'a> {
     pub clock: &'a SharedClock,
     /// The gateway's metrics.
     pub telemetry: &'a SharedTelemetry,
-    /// During a reload, the sandbox and the active configuration of the running gateway.
-    pub running: Option<(&'a Arc<Sandbox>, &'a ActiveConfig)>,
+    /// During a reload, the sandbox, the active configuration and the sources of the running gateway.
+    pub running: Option<(&'a Arc<Sandbox>, &'a ActiveConfig, &'a Tenants)>,
 }
 
 /// The result of the startup stages: all parts of a gateway except the backends and listeners.
@@ -145,7 +146,7 @@ pub(super) fn assemble_from<P: ProblemPolicy>(
     policy.judge(StartStage::Configuration, loaded.problems.clone())?;
     // A reload fetches secrets from the region that the gateway started with, because the same names may have different
     // values in another region.
-    let in_force = given.running.map_or(&loaded, |(_, live)| &live.loaded);
+    let in_force = given.running.map_or(&loaded, |(_, live, _)| &live.loaded);
     fetched.fetch_secrets(&in_force.settings, loaded.settings.secrets());
     let (certificates, found) = loaded.certificates(fetched, given.clock.wall_ms() / 1000);
     policy.judge(StartStage::Tls, found)?;
@@ -153,7 +154,7 @@ pub(super) fn assemble_from<P: ProblemPolicy>(
     policy.judge(StartStage::AdminToken, found)?;
     let (consumers, found) = ConsumerListenerConfig::read(&loaded, fetched);
     policy.judge(StartStage::Consumers, found)?;
-    let (sandbox, fixed) = if let Some((sandbox, live)) = given.running {
+    let (sandbox, fixed) = if let Some((sandbox, live, _)) = given.running {
         let fixed = loaded.settings.keep_fixed(&live.loaded.settings);
         (Arc::clone(sandbox), fixed)
     } else {
@@ -165,18 +166,26 @@ pub(super) fn assemble_from<P: ProblemPolicy>(
     let (control, found) = loaded.control(fetched);
     policy.judge(StartStage::Api, found)?;
     let (registry, found) = match given.running {
-        Some((_, live)) => loaded.plugins_after(&sandbox, &live.registry),
+        Some((_, live, _)) => loaded.plugins_after(&sandbox, &live.registry),
         None => loaded.plugins(&sandbox),
     };
     policy.judge(StartStage::Plugins, found)?;
     policy.judge_plugins(&registry)?;
-    let kept = given.running.and_then(|(_, live)| live.keys.clone());
+    let kept = given.running.and_then(|(_, live, _)| live.keys.clone());
     let (keys, found) = match kept {
         Some(keys) => (Some(keys), loaded.problems.none()),
         None => loaded.keys(given.clock, given.telemetry),
     };
     policy.judge(StartStage::Keys, found)?;
-    let (tenants, found) = loaded.tenants(&registry, fetched, given.telemetry, keys.as_ref());
+    let previous = given
+        .running
+        .map(|(_, live, tenants)| PreviousSources::new(&live.loaded.settings.sources, tenants));
+    let context = SourceContext {
+        keys: keys.as_ref(),
+        telemetry: given.telemetry,
+    };
+    let (tenants, found) =
+        loaded.tenants_after(&previous.unwrap_or_default(), &registry, fetched, &context);
     policy.judge(StartStage::Sources, found)?;
     policy.judge_sources(&tenants)?;
     let mut worker = None;

@@ -100,6 +100,7 @@ pub fn gateway(plugin: Arc<dyn Plugin>, policy: SourcePolicy) -> Arc<Gateway<Mem
             unguarded: Vec::new(),
             long_until: AtomicU64::default(),
             rejections: RejectionRate::default(),
+            secrets_digest: None,
         }),
         policy,
     };

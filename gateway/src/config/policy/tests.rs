@@ -1,6 +1,7 @@
 //! Tests the leases for typical providers, and the other policy rules at their boundaries.
 
 use super::*;
+use crate::config::secret::SecretMap;
 
 const S: Duration = Duration::from_secs(1);
 
@@ -19,7 +20,7 @@ fn source() -> SourceSettings {
         tenant: Name::new("acme").unwrap(),
         name: Name::new("s").unwrap(),
         plugin: "p".into(),
-        secrets: BTreeMap::new(),
+        secrets: SecretMap::default(),
         key_forms: BTreeMap::new(),
         public_url: None,
         options: BTreeMap::new(),

@@ -3,6 +3,7 @@
 use hookgate_plugin_host::Manifest;
 use hookgate_plugin_host::crypto::{Key, KeyError, KeyForm, Keyring, PublicKey};
 use hookgate_plugin_host::manifest::{SecretKind, SecretSpec};
+use ring::digest::{Context, SHA256};
 
 use crate::config::problem::{KeyPath, Problem};
 use crate::config::secret::{Environment, SecretRef, SecretValue};
@@ -13,6 +14,44 @@ pub(super) struct SourceSecrets {
     pub keys: Keyring,
     /// Warnings about values that are valid keys but look mistaken. Each starts with the secret's reference.
     pub oddities: Vec<String>,
+    /// The digest of the values from which `keys` were made.
+    pub digest: [u8; 32],
+}
+
+/// A digest of a sequence of secret values.
+struct ValueDigest(Context);
+
+impl ValueDigest {
+    fn new() -> Self {
+        Self(Context::new(&SHA256))
+    }
+
+    fn add(&mut self, value: &SecretValue) {
+        let whole = value.with_newline();
+        let bytes = whole.as_ref().unwrap_or(value).expose();
+        self.0.update(&bytes.len().to_le_bytes());
+        self.0.update(bytes);
+    }
+
+    fn finish(self) -> [u8; 32] {
+        self.0
+            .finish()
+            .as_ref()
+            .try_into()
+            .expect("SHA-256 has 32 bytes")
+    }
+}
+
+/// Returns the digest that [`read`] would compute now, or `None` if a secret cannot be read.
+pub(super) fn current_digest(
+    source: &SourceSettings,
+    environment: &impl Environment,
+) -> Option<[u8; 32]> {
+    let mut digest = ValueDigest::new();
+    for at in source.secrets.values().flatten() {
+        digest.add(&at.read(environment).ok()?);
+    }
+    Some(digest.finish())
 }
 
 /// Returns an error for each secret that cannot be read. The values are not decoded, because that requires a plugin.
@@ -23,6 +62,7 @@ pub(super) fn unreadable(
 ) -> impl Iterator<Item = Problem> {
     let all = source
         .secrets
+        .entries()
         .iter()
         .flat_map(|(name, refs)| refs.iter().map(move |at| (name, at)));
     all.filter_map(move |(name, at)| {
@@ -40,7 +80,8 @@ pub(super) fn read(
     problems: &mut Vec<Problem>,
 ) -> SourceSecrets {
     let (mut keys, mut oddities) = (manifest.keyring(), Vec::new());
-    for (name, refs) in &source.secrets {
+    let mut digest = ValueDigest::new();
+    for (name, refs) in source.secrets.entries() {
         let Some(spec) = manifest.secret(name) else {
             continue;
         };
@@ -58,6 +99,7 @@ pub(super) fn read(
                     continue;
                 }
             };
+            digest.add(&value);
             let mut added = add(&mut keys, spec, form, &value, source.allow_weak_key);
             // A value that is a valid key only with its newline is used with it.
             if added.is_err()
@@ -89,7 +131,11 @@ pub(super) fn read(
             let _ = add(&mut keys, spec, form, &value, source.allow_weak_key);
         }
     }
-    SourceSecrets { keys, oddities }
+    SourceSecrets {
+        keys,
+        oddities,
+        digest: digest.finish(),
+    }
 }
 
 /// Decodes one value and adds its keys. A value contains one key, unless the provider displays several keys as one

@@ -175,3 +175,31 @@ fn a_pin_holds_for_a_shipped_provider_as_for_a_file() {
     ));
     assert_eq!(names(registry), 0);
 }
+
+#[test]
+fn a_reload_keeps_a_preset_until_it_or_its_plugin_changes() {
+    let at = tempfile::tempdir().unwrap();
+    let mut registry = Registry::default();
+    let mut is_kept_after = |file: &str, bytes: &[u8]| {
+        fs::write(at.path().join(file), bytes).unwrap();
+        let loader = Loader {
+            sandbox: &SANDBOX,
+            pins: &PinnedDigests::new(),
+            before: &registry,
+        };
+        let next = Registry::load(loader, Some(at.path()), []).unwrap();
+        let both = next.get("mine").zip(registry.get("mine"));
+        let is_kept = both.map(|(now, before)| Arc::ptr_eq(now, before));
+        registry = next;
+        is_kept
+    };
+    is_kept_after("base.wasm", &plugin("base"));
+    is_kept_after("mine.json", &preset("mine", "base"));
+    assert_eq!(is_kept_after("other.wasm", &plugin("other")), Some(true));
+    let newer = Guest::new(ACCEPT).manifest(r#"{"v":1,"name":"base","version":"2"}"#);
+    assert_eq!(is_kept_after("base.wasm", &newer.wasm()), Some(false));
+    assert_eq!(
+        is_kept_after("mine.json", &preset("mine", "other")),
+        Some(false)
+    );
+}

@@ -13,6 +13,7 @@ use crate::config::api::ApiSettings;
 use crate::config::aws_environment::AwsEnvironment;
 use crate::config::s3_cache::LastGoodCopy;
 use crate::config::secret::SecretRef;
+use crate::config::sources::{PreviousSources, SourceContext};
 use crate::readiness::HealthProblems;
 use crate::service::ActiveConfig;
 use crate::service::consumers::ConsumerListenerConfig;
@@ -135,7 +136,9 @@ impl AwsRefresher {
         }
         let (telemetry, before) = (&to.gateway.telemetry, to.gateway.tenants.load().of_file());
         let (loaded, keys) = (&live.loaded, live.keys.as_ref());
-        let (renewed, _) = loaded.tenants(&live.registry, &self.fetched, telemetry, keys);
+        let previous = PreviousSources::new(&loaded.settings.sources, &before);
+        let context = SourceContext { keys, telemetry };
+        let (renewed, _) = loaded.tenants_after(&previous, &live.registry, &self.fetched, &context);
         let choose = |old: &Arc<Source>| {
             let (tenant, name) = old.names();
             let new = renewed.find(tenant, name).filter(|new| {

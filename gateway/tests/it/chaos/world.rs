@@ -340,6 +340,7 @@ pub fn source(telemetry: &Telemetry, name: &str, in_flight: InFlightPolicy) -> A
             unguarded: Vec::new(),
             long_until: AtomicU64::default(),
             rejections: RejectionRate::default(),
+            secrets_digest: None,
         }),
         policy: SourcePolicy {
             ordering: Order::Key,
