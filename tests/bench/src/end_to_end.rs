@@ -213,7 +213,7 @@ pub async fn measure(program: &str, peer: &str, rounds: u32, output: &Path) -> R
             Work::Accept,
         ),
     ];
-    let results = alternate(&setups, rounds, Duration::from_millis(1200)).await?;
+    let results = alternate(&setups, rounds, 3 * SECOND).await?;
     let results = results.map(|rounds| medians(&rounds));
     let mut table = Table::new("setup", COLUMNS);
     for (setup, figures) in setups.iter().zip(results) {

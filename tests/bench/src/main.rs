@@ -88,7 +88,7 @@ const USAGE: &str = "ladder end-to-end HOOKGATE QHOOK ROUNDS OUTPUT.json, ladder
     ladder crowd ADDRESS RATE SECONDS CONNECTIONS SIGNED, ladder busy THOUSANDTHS SECONDS, \
     ladder silent, ladder endless-plugin FILE, ladder fsync DIRECTORY, ladder queue HOOKGATE DEPTH, \
     ladder worker HOOKGATE WORKER.., ladder backlog HOOKGATE WORKER DEPTH, \
-    ladder poison HOOKGATE WORKER SVG, ladder parked HOOKGATE WORKER.., ladder postgres HOOKGATE WORKER, \
+    ladder poison HOOKGATE WORKER SVG, ladder parked HOOKGATE WORKER.., ladder postgres HOOKGATE WORKER.., \
     ladder hot-row HOOKGATE WORKER, ladder single HOOKGATE WORKER, ladder builds HOOKGATE.., ladder reshape HOOKGATE REDACT.wasm ROUNDS, \
     ladder tracing HOOKGATE.., \
     ladder isolation HOOKGATE, ladder drain HOOKGATE EVENTS, ladder history-ingest HOOKGATE, ladder history-search HOOKGATE EVENTS, \
@@ -179,7 +179,7 @@ fn measure(arguments: &[&str]) -> queue::Result<()> {
         ["backlog", gateway, worker, depth] => worker::backlog(gateway, worker, number(depth)),
         ["poison", gateway, worker, plot] => parking::poison(gateway, worker, plot),
         ["parked", gateway, ref workers @ ..] => parking::large(gateway, workers),
-        ["postgres", gateway, worker] => postgres::speed([gateway, worker]),
+        ["postgres", gateway, ref workers @ ..] => postgres::speed(gateway, workers),
         ["hot-row", gateway, worker] => hot_row::compare([gateway, worker]),
         ["reshape", gateway, redact, rounds] => single::reshape::compare(gateway, redact, rounds),
         ["tracing", gateway, ref others @ ..] => single::tracing::compare(gateway, others),

@@ -3,11 +3,7 @@
 //!
 //! Both use 10 connections to one server with default settings, and run in alternating rounds on empty tables.
 
-#![allow(
-    clippy::print_stdout,
-    clippy::print_stderr,
-    reason = "a program for people"
-)]
+#![allow(clippy::print_stderr, reason = "a program for people")]
 
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -17,29 +13,28 @@ use hookgate_consumer::DatabaseSettings;
 use tokio::time::{sleep, timeout};
 
 use crate::queue::{Queue, Result};
+use crate::report::{Table, medians};
 use crate::worker::Worker;
 
-const TURN: u32 = 10_000;
-const TURNS: u32 = 5;
+const TURN: u32 = 5000;
+const TURNS: u32 = 3;
 
-/// A method of writing rows that the benchmark measures.
-#[derive(Debug, Clone, Copy)]
-enum Way {
-    /// `pgbench` with this query protocol.
-    Pgbench(&'static str),
-    /// The worker, reading a queue with this many ordering keys and storing parked events in a file.
-    Worker(u32),
-    /// Like `Worker`, but storing parked events in the database.
-    ParkingThere(u32),
-}
+/// The name of each of the worker's setups, its number of ordering keys, and its further settings.
+const SETUPS: [(&str, u32, &str); 4] = [
+    ("parking in a file, distinct keys", TURN, ""),
+    ("parking in a file, 100 keys", 100, ""),
+    ("parking in the database, distinct keys", TURN, IN_DATABASE),
+    ("parking in the database, 100 keys", 100, IN_DATABASE),
+];
+const IN_DATABASE: &str = "parking.database = 'a'";
 
 /// Runs `pgbench` to insert copies of a row that the worker wrote, and returns the elapsed time.
-fn pgbench(sql: &Sql, protocol: &str, row: &str) -> Result<Duration> {
+fn pgbench(sql: &Sql, row: &str) -> Result<Duration> {
     let script = tempfile::NamedTempFile::new()?;
     let insert =
         format!("INSERT INTO hookgate.webhook_events OVERRIDING USER VALUE VALUES ({row})");
     std::fs::write(&script, insert)?;
-    let options = format!("-n -c 10 -j 2 -t {} -M {protocol} -f", TURN / 10);
+    let options = format!("-n -c 10 -j 2 -t {} -M prepared -f", TURN / 10);
     let mut command = Command::new(program("pgbench")?);
     let ran = command
         .args(options.split(' '))
@@ -69,7 +64,7 @@ async fn worker(
     let (worker, began) = (Worker::with(program, &queue, &to)?, Instant::now());
     let done = async {
         while worker.metric("events_total{outcome=\"done\"}").await.ok() != Some(TURN) {
-            sleep(Duration::from_millis(10)).await;
+            sleep(Duration::from_millis(50)).await;
         }
     };
     timeout(Duration::from_mins(10), done).await?;
@@ -78,59 +73,49 @@ async fn worker(
     queue.expect_empty().await.map(|()| took)
 }
 
-/// Runs the methods in alternating rounds and prints the medians.
+/// Runs `write` on empty tables, and returns the rows per second.
+async fn rate(sql: &Sql, write: impl Future<Output = Result<Duration>>) -> Result<f64> {
+    sql.ask("TRUNCATE hookgate.processed_events, hookgate.webhook_events")
+        .await;
+    sql.ask("CHECKPOINT").await;
+    let took = write.await?;
+    let rows = sql
+        .ask("SELECT count(*) FROM hookgate.webhook_events")
+        .await;
+    if rows != TURN.to_string() {
+        return Err(format!("{rows} of {TURN} rows were written").into());
+    }
+    Ok(f64::from(TURN) / took.as_secs_f64())
+}
+
+/// Alternates `pgbench` and one or more builds of the worker, and prints the medians.
 #[tokio::main]
-pub async fn speed(programs: [&str; 2]) -> Result<()> {
+pub async fn speed(gateway: &str, workers: &[&str]) -> Result<()> {
     let server = Postgres::start("", &[])?;
     let sql = server.database().await?;
     DatabaseSettings::from_url(&sql.url)?.migrate().await?;
-    worker(&sql, programs, TURN, "").await?;
+    let first = workers.first().ok_or("name a worker")?;
+    worker(&sql, [gateway, first], TURN, "").await?;
     // Escape the colons, because pgbench would treat the text after a colon as a variable name.
     let row = "SELECT replace(format('0, %L, %L, %L, %L, %L, %L, %L, now(), NULL, NULL, NULL, E%L, %L',
         destination, effect, key, tenant, source, id, type, context, convert_from(body, 'UTF8')), ':', '\\x3a')
         FROM hookgate.webhook_events LIMIT 1";
     let row = sql.ask(row).await;
-    let ways = [
-        Way::Pgbench("simple"),
-        Way::Pgbench("prepared"),
-        Way::Worker(TURN),
-        Way::Worker(100),
-        Way::ParkingThere(TURN),
-        Way::ParkingThere(100),
-    ];
-    let mut times = vec![Vec::new(); ways.len()];
-    for turn in 1..=TURNS {
-        eprintln!("turn {turn} of {TURNS}");
-        for (way, times) in ways.iter().zip(&mut times) {
-            sql.ask("TRUNCATE hookgate.processed_events, hookgate.webhook_events")
-                .await;
-            sql.ask("CHECKPOINT").await;
-            times.push(match *way {
-                Way::Pgbench(protocol) => pgbench(&sql, protocol, &row)?,
-                Way::Worker(keys) => worker(&sql, programs, keys, "").await?,
-                Way::ParkingThere(keys) => {
-                    worker(&sql, programs, keys, "parking.database = 'a'").await?
-                }
-            });
-            let rows = sql
-                .ask("SELECT count(*) FROM hookgate.webhook_events")
-                .await;
-            if rows != TURN.to_string() {
-                return Err(format!("{way:?} wrote {rows} rows").into());
+    let mut table = Table::new("setup", ["rows/s", "pgbench rows/s", "ratio"]);
+    for (name, keys, settings) in SETUPS {
+        let mut rounds = vec![Vec::new(); workers.len()];
+        for turn in 1..=TURNS {
+            let limit = rate(&sql, async { pgbench(&sql, &row) }).await?;
+            for (program, rounds) in workers.iter().zip(&mut rounds) {
+                let own = rate(&sql, worker(&sql, [gateway, program], keys, settings)).await?;
+                eprintln!("{name}, round {turn} of {TURNS}: {own:.0} rows/s with {program}");
+                rounds.push([own, limit, own / limit]);
             }
         }
+        for (program, rounds) in workers.iter().zip(&rounds) {
+            table.push(format!("{name}: {program}"), medians(rounds));
+        }
     }
-    let rates = times
-        .into_iter()
-        .map(|times| f64::from(TURN) / crate::median(times).as_secs_f64());
-    let rates: Vec<_> = rates.collect();
-    println!("| way | rows/s | of simple | of prepared |\n|---|---|---|---|");
-    for (way, rate) in ways.iter().zip(&rates) {
-        println!(
-            "| {way:?} | {rate:.0} | {:.2} | {:.2} |",
-            rate / rates[0],
-            rate / rates[1]
-        );
-    }
+    table.print();
     Ok(())
 }
