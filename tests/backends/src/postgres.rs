@@ -109,7 +109,9 @@ impl Postgres {
             "'{}' -N -R -c fast -h 127.0.0.1 -p {port} -U postgres -D data",
             backup.display()
         );
-        Self::run(&copy, "", &[], "started streaming WAL")
+        // By default, replay that is 30 s behind cancels conflicting statements at once, even the one that resumes it.
+        let settings = "\nmax_standby_streaming_delay = -1";
+        Self::run(&copy, settings, &[], "started streaming WAL")
     }
 
     fn run(
