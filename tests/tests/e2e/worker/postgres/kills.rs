@@ -1,5 +1,5 @@
 //! Processes payments that are each in the queue 1 to 5 times, with two workers that are killed at random. One worker
-//! connects through a transaction pooler. `make chaos` runs this test with 10,000 payments.
+//! connects through a transaction pooler. `make chaos` runs these tests with 10,000 payments.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -60,16 +60,42 @@ async fn filled(copies: &[usize]) -> Consumed {
     Consumed::filled("[queue.embedded]\nmax_receives = 1000\n", fill).await
 }
 
-#[allow(clippy::print_stdout, reason = "the figures of `make chaos`")]
 #[tokio::test]
 async fn each_payment_is_credited_once_and_in_order_however_often_it_comes() {
+    let server = Postgres::start("", &[]).unwrap();
+    let (shop, payments) = deliver_with_kills(&server, "function = 'credit'\ninbox = true").await;
+    let balances = (0..KEYS).map(|key| (key..payments).step_by(KEYS).sum::<usize>().to_string());
+    let wallets = "SELECT balance FROM wallets ORDER BY substr(customer, 2)::int";
+    assert_eq!(
+        shop.sql.ask(wallets).await,
+        balances.collect::<Vec<_>>().join("\n")
+    );
+    assert_eq!(transactions(&shop).await, payments);
+}
+
+#[tokio::test]
+async fn batches_put_each_payment_into_the_inbox_once_and_in_order() {
+    let server = Postgres::start("", &[]).unwrap();
+    let (shop, payments) = deliver_with_kills(&server, "").await;
+    assert!(transactions(&shop).await < payments);
+}
+
+/// Returns the number of transactions that have written the inbox's rows.
+async fn transactions(shop: &Shop) -> usize {
+    let query = "SELECT count(DISTINCT xmin::text) FROM hookgate.webhook_events";
+    shop.sql.ask(query).await.parse().expect("a number")
+}
+
+/// Checks that a destination with `options` gets each payment once and in order. Also returns the number of payments.
+#[allow(clippy::print_stdout, reason = "the figures of `make chaos`")]
+#[allow(clippy::unwrap_used, reason = "the body of two tests")]
+async fn deliver_with_kills(server: &Postgres, options: &str) -> (Shop, usize) {
     let payments: usize = std::env::var("CHAOS_PAYMENTS").map_or(1_000, |n| n.parse().unwrap());
     let mut random = fastrand::Rng::with_seed(1);
     let copies: Vec<_> = (0..payments).map(|_| random.usize(1..=5)).collect();
     let messages: usize = copies.iter().sum();
-    let server = Postgres::start("", &[]).unwrap();
     let (shop, pooler) = (
-        Shop::at(&server, filled(&copies).await).await,
+        Shop::at(server, filled(&copies).await).await,
         server.pooler().unwrap(),
     );
     let queue = shop.consumed.consumer();
@@ -79,7 +105,7 @@ async fn each_payment_is_credited_once_and_in_order_however_often_it_comes() {
     };
     assert_eq!(left().await, messages);
     shop.configure("# database", "database");
-    shop.configure("\"credit\"", "\"credit\"\ninbox = true");
+    shop.configure("function = \"credit\"", options);
     shop.configure(&shop.sql.url, "env:DATABASE_URL");
     shop.configure("listen = ", "listen = '127.0.0.1:0' # ");
     let urls = [shop.sql.url.clone(), pooler.url(&shop.sql.name)];
@@ -114,12 +140,6 @@ async fn each_payment_is_credited_once_and_in_order_however_often_it_comes() {
         counts[2]
     ));
     assert_eq!(counts, [payments, payments, 0]);
-    let balances = (0..KEYS).map(|key| (key..payments).step_by(KEYS).sum::<usize>().to_string());
-    let wallets = "SELECT balance FROM wallets ORDER BY substr(customer, 2)::int";
-    assert_eq!(
-        shop.sql.ask(wallets).await,
-        balances.collect::<Vec<_>>().join("\n")
-    );
     let skipped = shop
         .sql
         .ask("SELECT sum(repeats) FROM hookgate.processed_events")
@@ -136,18 +156,19 @@ async fn each_payment_is_credited_once_and_in_order_however_often_it_comes() {
             .any(|line| line.contains("login attempt"))
     );
     assert!(!shop.log().contains("an attempt failed"), "{}", shop.log());
-    expect_no_errors(&server, &shop).await;
+    expect_no_errors(server, &shop).await;
+    (shop, payments)
 }
 
 async fn expect_no_errors(server: &Postgres, shop: &Shop) {
     // Cause a constraint violation deliberately. Once it appears in the server log, all earlier entries are there too,
     // and violations are known to be logged.
-    let violation = "INSERT INTO wallets VALUES ('k0', 0)";
+    let violation = "INSERT INTO wallets VALUES ('twice', 0), ('twice', 0)";
     shop.sql
         .client
         .batch_execute(violation)
         .await
-        .expect_err("it is there");
+        .expect_err("a duplicate key");
     let log = std::cell::RefCell::new(Vec::new());
     until("the log is read", || async {
         log.borrow_mut().extend(server.log());
