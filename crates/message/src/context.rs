@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::body::Encoding;
+use crate::borrowed;
 use crate::message::{Message, attribute};
 
 /// The format version of the `hookgate` attribute. A consumer that supports only an older version cannot safely
@@ -112,28 +113,35 @@ pub struct Context<'a> {
     pub effect: Cow<'a, str>,
     /// The provider's sequence value, which gives the event's position relative to other events.
     #[serde(borrow, skip_serializing_if = "Option::is_none", default)]
+    #[serde(deserialize_with = "borrowed::option")]
     pub sequence: Option<Cow<'a, str>>,
     /// The provider's event id, exactly as it was sent.
     #[serde(borrow, skip_serializing_if = "Option::is_none", default)]
+    #[serde(deserialize_with = "borrowed::option")]
     pub id: Option<Cow<'a, str>>,
     /// The parts of the event that the signature does not cover: `id`, `type`, `ordering`, or parts of the `body`.
     #[serde(borrow, skip_serializing_if = "Vec::is_empty", default)]
+    #[serde(deserialize_with = "borrowed::list")]
     pub unsigned: Vec<Cow<'a, str>>,
     /// The request method, if it was not POST.
     #[serde(borrow, skip_serializing_if = "Option::is_none", default)]
+    #[serde(deserialize_with = "borrowed::option")]
     pub method: Option<Cow<'a, str>>,
     /// The part of the request path after the source's name, including the leading `/`.
     #[serde(borrow, skip_serializing_if = "str::is_empty", default)]
     pub path: Cow<'a, str>,
     /// The query string without the leading `?`. Parameters that contain a token are omitted.
     #[serde(borrow, skip_serializing_if = "Option::is_none", default)]
+    #[serde(deserialize_with = "borrowed::option")]
     pub query: Option<Cow<'a, str>>,
     /// The names and values of the forwarded request headers, in their original order.
     #[serde(borrow, skip_serializing_if = "Vec::is_empty", default)]
+    #[serde(deserialize_with = "borrowed::pairs")]
     pub headers: Vec<(Cow<'a, str>, Cow<'a, str>)>,
     /// The message's flags: any of [`POSSIBLE_DUPLICATE`], [`SAME_ID`], [`SAME_CONTENT`], [`HEADERS_CUT`],
     /// [`METADATA_ONLY`], [`SPILLED`] and [`REPLAYED`].
     #[serde(borrow, skip_serializing_if = "Vec::is_empty", default)]
+    #[serde(deserialize_with = "borrowed::list")]
     pub flags: Vec<Cow<'a, str>>,
 }
 

@@ -17,7 +17,7 @@ pub mod header {
 
     /// Percent-encodes the value of a `ce-` header.
     pub fn encode(text: &str) -> String {
-        super::header_text(text)
+        super::header_text(text).into_owned()
     }
 }
 
@@ -26,7 +26,7 @@ impl Received<'_> {
     ///
     /// Values copied from the provider's request are passed through unchanged and may not be valid header values.
     pub fn headers(&self) -> impl Iterator<Item = (&'static str, Cow<'_, str>)> {
-        let encoded = |text: &str| Some(header_text(text).into());
+        let encoded = |text| Some(header_text(text));
         let (context, flags) = (&self.context, &self.context.flags);
         let path = Some(&*context.path).filter(|path| !path.is_empty());
         [
@@ -34,12 +34,12 @@ impl Received<'_> {
             (attribute::ID, encoded(self.id)),
             (
                 attribute::SOURCE,
-                encoded(&format!("/{}/{}", self.tenant, self.source)),
+                Some(header_text(["/", self.tenant, "/", self.source].concat())),
             ),
             (attribute::TYPE, encoded(self.kind)),
             (attribute::TIME, encoded(self.time)),
             (attribute::SUBJECT, self.subject.and_then(encoded)),
-            ("idempotency-key", Some(self.idempotency_key().into())),
+            ("idempotency-key", Some(header_text(self.effect()))),
             (attribute::CONTENT_TYPE, self.content_type.map(Cow::from)),
             (
                 "content-encoding",
@@ -60,21 +60,26 @@ impl Received<'_> {
 
     /// Returns the event's [idempotency key](Self::effect), percent-encoded for use in a header.
     pub fn idempotency_key(&self) -> String {
-        header_text(&self.effect())
+        header_text(self.effect()).into_owned()
     }
 }
 
 /// Percent-encodes text for a header, as the CloudEvents HTTP binding 1.0.2 specifies in section 3.1.3.2. Spaces, `%`,
 /// `"` and all bytes outside printable ASCII are encoded.
-fn header_text(text: &str) -> String {
+fn header_text<'a>(text: impl Into<Cow<'a, str>>) -> Cow<'a, str> {
+    let text = text.into();
+    let is_plain = |byte: u8| byte.is_ascii_graphic() && byte != b'%' && byte != b'"';
+    if text.bytes().all(is_plain) {
+        return text;
+    }
     let mut encoded = String::with_capacity(text.len());
     for byte in text.bytes() {
-        if byte.is_ascii_graphic() && byte != b'%' && byte != b'"' {
+        if is_plain(byte) {
             encoded.push(byte.into());
         } else {
             // Writing to a `String` cannot fail.
             let _ = write!(encoded, "%{byte:02X}");
         }
     }
-    encoded
+    encoded.into()
 }

@@ -16,6 +16,7 @@
 //! | [`escape`] | escapes untrusted text for display on a terminal |
 
 mod body;
+mod borrowed;
 mod context;
 pub mod escape;
 mod headers;

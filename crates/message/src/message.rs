@@ -122,6 +122,13 @@ impl Message {
         }
     }
 
+    /// Returns the body as text. Invalid UTF-8, which [`Self::check`] rejects, is replaced with U+FFFD.
+    pub fn body_text(&self) -> Cow<'_, str> {
+        // Only the strict conversion has a fast path for ASCII.
+        std::str::from_utf8(&self.body)
+            .map_or_else(|_| String::from_utf8_lossy(&self.body), Cow::Borrowed)
+    }
+
     /// Returns the value of the attribute called `name`, if the message has it.
     pub fn attribute(&self, name: &str) -> Option<&str> {
         self.attributes

@@ -84,12 +84,7 @@ impl<'a> Received<'a> {
             .and_then(|path| path.split_once('/'))
             .filter(|(tenant, source)| !tenant.is_empty() && !source.is_empty());
         let (tenant, source) = names.ok_or_else(|| ReadError::Source(path.to_owned()))?;
-        let context = needed(attribute::HOOKGATE)?;
-        let version = serde_json::from_str::<Version>(context).map_err(ReadError::Context)?;
-        if version.v > CONTEXT_VERSION && !is_pointer {
-            return Err(ReadError::Version(version.v));
-        }
-        let context: Context<'_> = serde_json::from_str(context).map_err(ReadError::Context)?;
+        let context = parse_context(needed(attribute::HOOKGATE)?, is_pointer)?;
         Ok(Self {
             id: needed(attribute::ID)?,
             tenant,
@@ -121,6 +116,19 @@ impl Received<'_> {
         let (tenant, source, id) = (self.tenant, self.source, self.id);
         format!("/{tenant}/{source}/{id}~{}", self.context.generation).into()
     }
+}
+
+/// Parses the `hookgate` attribute. An unsupported version takes precedence over the errors that it may have caused.
+fn parse_context(json: &str, is_pointer: bool) -> Result<Context<'_>, ReadError> {
+    let context = serde_json::from_str::<Context<'_>>(json);
+    let Version { v } = match &context {
+        Ok(context) => Version { v: context.v },
+        Err(_) => serde_json::from_str(json).map_err(ReadError::Context)?,
+    };
+    if v > CONTEXT_VERSION && !is_pointer {
+        return Err(ReadError::Version(v));
+    }
+    context.map_err(ReadError::Context)
 }
 
 /// Only the version field of the `hookgate` attribute, which can be parsed even if the rest of the format has changed.

@@ -286,12 +286,11 @@ impl<'p> DocumentWalk<'_, 'p, '_> {
     }
 
     /// Consumes a value, or opens it if it is a container that a pointer leads into.
-    fn value(&mut self, wanted: PendingPointers<'p>) -> Option<()> {
+    fn value(&mut self, mut wanted: PendingPointers<'p>) -> Option<()> {
         self.text.space();
         let start = self.text.at;
-        let (ends, wanted): (PendingPointers<'p>, PendingPointers<'p>) =
-            wanted.into_iter().partition(|(_, path)| path.is_empty());
-        let ends = ends.into_iter().map(|(pointer, _)| pointer).collect();
+        let ends = wanted.extract_if(.., |(_, path)| path.is_empty());
+        let ends = ends.map(|(pointer, _)| pointer).collect();
         let first = self.text.peek()?;
         if wanted.is_empty() || !matches!(first, b'{' | b'[') {
             self.text.skip_value()?;

@@ -98,7 +98,13 @@ impl Envelope<'_> {
             (attribute::ID.into(), self.key.public_id().to_owned()),
             (
                 attribute::SOURCE.into(),
-                format!("/{}/{}", self.key.tenant(), self.key.source()),
+                [
+                    "/",
+                    self.key.tenant().as_str(),
+                    "/",
+                    self.key.source().as_str(),
+                ]
+                .concat(),
             ),
             (attribute::TYPE.into(), self.event_type()),
             (
@@ -166,7 +172,7 @@ impl Envelope<'_> {
 
     fn event_type(&self) -> String {
         let kind = self.event.event_type.as_deref().and_then(carried);
-        format!("{}.{}", self.plugin, kind.as_deref().unwrap_or("event"))
+        [self.plugin, ".", kind.as_deref().unwrap_or("event")].concat()
     }
 
     fn header(&self, name: &str) -> Option<String> {
@@ -357,7 +363,7 @@ fn as_sent(id: &str) -> Option<Cow<'_, str>> {
 /// Makes provider-supplied text safe for a message attribute. As with event ids, text that SQS cannot carry is replaced
 /// by its digest.
 fn carried(text: &str) -> Option<String> {
-    event_id(text).map(|id| id.as_str().to_owned())
+    event_id(text).map(String::from)
 }
 
 fn rfc3339(ms: u64) -> String {

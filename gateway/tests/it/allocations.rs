@@ -1,7 +1,6 @@
-//! Guards the cost of the ingest path by counting its allocations, which unlike time do not depend on the machine.
+//! Guards the cost of the hot path by counting its allocations, which unlike time do not depend on the machine.
 //!
-//! The count covers the pipeline with the real GitHub plugin and the backends in memory, but not the HTTP server. Only the
-//! test's own thread is counted, so other tests do not affect it.
+//! Only the test's own thread is counted, so other tests do not affect the result.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,6 +10,7 @@ use hookgate::outcome::Outcome;
 use hookgate::pipeline::{Gateway, Timing};
 use hookgate::telemetry::Telemetry;
 use hookgate::tenants::{InFlightPolicy, Source};
+use hookgate_message::{Message, Received};
 use hookgate_plugin_host::{Sandbox, SandboxLimits};
 use hookgate_process::clock::{SharedClock, SystemClock};
 use tokio::time::Instant;
@@ -19,8 +19,8 @@ use crate::chaos::world;
 use crate::plugins::{delivery, hmac_sha256_hex, load, setup};
 
 /// The budgets for one delivery of 2 KiB. The bytes reveal a further copy of the body.
-const MAX_ALLOCATIONS: u64 = 152;
-const MAX_BYTES: u64 = 26_000;
+const MAX_ALLOCATIONS: u64 = 145;
+const MAX_BYTES: u64 = 25_500;
 
 const DELIVERIES: usize = 101;
 const SIGNATURE: &str = "x-hub-signature-256";
@@ -41,6 +41,7 @@ fn github(sandbox: &Sandbox, telemetry: &Telemetry) -> Arc<Source> {
     shared
 }
 
+/// Covers the pipeline with the real GitHub plugin and the backends in memory, but not the HTTP server.
 #[test]
 fn an_accepted_delivery_stays_within_its_allocation_budget() {
     let runtime = tokio::runtime::Builder::new_current_thread()
@@ -88,4 +89,41 @@ fn an_accepted_delivery_stays_within_its_allocation_budget() {
         "a delivery makes {allocations} allocations of {bytes} bytes; the budgets are {MAX_ALLOCATIONS} and {MAX_BYTES}\n\
          hint: if the increase is intended, check it with `make bench-compare`, and raise the budget"
     );
+}
+
+/// The worker and the history each parse a message several times.
+#[test]
+fn parsing_a_message_copies_none_of_its_strings() {
+    let headers: Vec<_> = (0..12)
+        .map(|n| (format!("x-header-{n}"), "value"))
+        .collect();
+    let context = serde_json::json!({
+        "v": 1, "encoding": "identity", "received_at": 1, "delivery": uuid::Uuid::nil(), "generation": 0,
+        "plugin": { "name": "github", "version": "0.2.0" }, "effect": "e", "id": "1", "unsigned": ["id", "type"],
+        "headers": headers,
+    });
+    let attributes = [
+        ("ce-id", "1"),
+        ("ce-source", "/acme/gh"),
+        ("ce-type", "github.push"),
+        ("ce-time", "2026-01-01T00:00:00Z"),
+        ("hookgate", &context.to_string()),
+    ];
+    let message = Message {
+        deduplication_id: "d".into(),
+        group_id: "g".into(),
+        attributes: attributes
+            .map(|(name, value)| (name.into(), value.into()))
+            .into(),
+        body: "{}".into(),
+    };
+    let cost = allocation_counter::measure(|| {
+        let event = Received::read(&message).unwrap();
+        assert_eq!(
+            (event.context.headers.len(), event.headers().count()),
+            (12, 6)
+        );
+    });
+    // The two lists, of which one grows twice, and the value of `ce-source`.
+    assert!(cost.count_total <= 5, "{cost:?}");
 }

@@ -25,7 +25,6 @@ pub(super) struct SendEntry {
 
 /// Builds the batch entry for a message that has already been validated.
 pub(super) fn of(message: &Message) -> SendEntry {
-    let body = String::from_utf8_lossy(&message.body).into_owned();
     let mut request = SendMessageBatchRequestEntry::builder()
         .message_deduplication_id(&message.deduplication_id)
         .message_group_id(&message.group_id);
@@ -41,7 +40,7 @@ pub(super) fn of(message: &Message) -> SendEntry {
         size: message.size(),
         body_md5: HEXLOWER.encode(&Md5::digest(&message.body)),
         attributes_md5: attributes_md5(message),
-        request: request.message_body(body),
+        request: request.message_body(message.body_text()),
     }
 }
 

@@ -63,8 +63,7 @@ fn single(result: Result<Vec<Result<(), HandleError>>, QueueError>) -> Result<()
 }
 
 fn pulled(ReceivedMessage { handle, held, .. }: ReceivedMessage) -> Pulled {
-    // The gateway writes only text, as SQS requires.
-    let body = String::from_utf8_lossy(&held.message.body).into_owned();
+    let body = held.message.body_text().into_owned();
     Pulled {
         event: Event::new(
             held.message,
