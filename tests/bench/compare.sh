@@ -17,7 +17,9 @@ if [ "$(cat "$other/commit" 2>/dev/null)" != "$commit" ]; then
     git archive "$commit" | tar --extract --touch --directory "$other/source"
     echo "$commit" >"$other/commit"
 fi
-(cd "$other/source" && CARGO_TARGET_DIR=$other/target cargo build --locked --release -p hookgate --bins)
-cargo build ${CI:+--locked} --release -p hookgate -p hookgate-consumer -p hookgate-bench --bins
+# Both builds select the same packages, because the benchmark's dependencies turn on features of tokio and tracing.
+build=(cargo build --release -p hookgate -p hookgate-bench --bin hookgate)
+(cd "$other/source" && CARGO_TARGET_DIR=$other/target "${build[@]}" --locked)
+"${build[@]}" --bin ladder ${CI:+--locked}
 echo "Commit $commit (A) and the working tree (B)"
 "$target/release/ladder" compare "$other/target/release/hookgate" "$target/release/hookgate" "${2:-5}"
