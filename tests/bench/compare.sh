@@ -17,9 +17,9 @@ if [ "$(cat "$other/commit" 2>/dev/null)" != "$commit" ]; then
     git archive "$commit" | tar --extract --touch --directory "$other/source"
     echo "$commit" >"$other/commit"
 fi
-# Both builds select the same packages, because the benchmark's dependencies turn on features of tokio and tracing.
-build=(cargo build --release -p hookgate -p hookgate-bench --bin hookgate)
+# Both builds include `ladder`, because its dependencies change the features and compiler flags of shared crates.
+build=(cargo build --release -p hookgate -p hookgate-bench --bin hookgate --bin ladder)
 (cd "$other/source" && CARGO_TARGET_DIR=$other/target "${build[@]}" --locked)
-"${build[@]}" --bin ladder ${CI:+--locked}
+"${build[@]}" ${CI:+--locked}
 echo "Commit $commit (A) and the working tree (B)"
 "$target/release/ladder" compare "$other/target/release/hookgate" "$target/release/hookgate" "${2:-5}"
