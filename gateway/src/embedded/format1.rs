@@ -7,6 +7,7 @@ use bytes::Bytes;
 use redb::{Builder, Database, ReadableDatabase as _, TableDefinition};
 
 use super::error::DatabaseOpenError;
+use super::progress;
 use super::sequence::SequenceFile;
 use super::storage::entry::Counters;
 use super::storage::error::{FileError, damage};
@@ -65,7 +66,8 @@ pub(super) fn open(directory: &Path) -> Result<(Database, Counters), DatabaseOpe
         };
         Ok((database, counters))
     };
-    let (database, counters) = open().map_err(|error| open_error(&path, error))?;
+    let (database, counters) = progress::log_while("checking the database", open)
+        .map_err(|error| open_error(&path, error))?;
     SequenceFile::open(directory, &path, counters)?;
     Ok((database, counters))
 }

@@ -1,5 +1,7 @@
 //! Logs the progress of work that delays the start.
 
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::thread;
 use std::time::{Duration, Instant};
 
 /// The released log target of messages about opening the database.
@@ -31,5 +33,48 @@ impl Progress {
             let percent = (self.done * 100 / self.total.max(1)).min(100);
             tracing::info!(target: LOG_TARGET, percent, "{}", self.task);
         }
+    }
+}
+
+/// Runs work that cannot report how far it is, and meanwhile logs how long it has been running.
+pub(super) fn log_while<T>(task: &str, work: impl FnOnce() -> T) -> T {
+    let started = Instant::now();
+    let log = || {
+        let elapsed_seconds = started.elapsed().as_secs();
+        tracing::info!(target: LOG_TARGET, elapsed_seconds, "{task}");
+    };
+    report_while(INTERVAL, log, work)
+}
+
+fn report_while<T>(interval: Duration, report: impl Fn() + Send, work: impl FnOnce() -> T) -> T {
+    thread::scope(|scope| {
+        let (_running, finished) = mpsc::channel::<()>();
+        // The work is still done if no thread can be started.
+        let _ = thread::Builder::new().spawn_scoped(scope, move || {
+            while finished.recv_timeout(interval) == Err(RecvTimeoutError::Timeout) {
+                report();
+            }
+        });
+        work()
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn long_work_is_reported_repeatedly() {
+        let (sender, reports) = mpsc::channel();
+        let report = move || sender.send(()).unwrap();
+        let work = || reports.iter().take(3).count();
+        assert_eq!(report_while(Duration::from_millis(1), report, work), 3);
+    }
+
+    #[test]
+    fn work_that_ends_or_panics_does_not_wait_for_a_report() {
+        let run = |work: fn() -> u8| report_while(Duration::MAX, || unreachable!(), work);
+        assert_eq!(run(|| 7), 7);
+        assert!(std::panic::catch_unwind(|| run(|| panic!("the work failed"))).is_err());
     }
 }
