@@ -208,6 +208,15 @@ mod tests {
     }
 
     #[test]
+    fn the_exporter_shares_the_system_certificates() {
+        let roots = tls::shared_system_roots();
+        assert!(!roots.is_empty(), "install the package ca-certificates");
+        // Concurrent tests may hold a few references too.
+        let configs = [(); 20].map(|()| client_config(&|_| None).unwrap());
+        assert!(std::sync::Arc::strong_count(&roots) > configs.len());
+    }
+
+    #[test]
     fn an_error_names_the_variable_and_not_its_value() {
         for pairs in [
             "_ENDPOINT=http://a:hidden@b",

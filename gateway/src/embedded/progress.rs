@@ -4,6 +4,8 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use crate::failpoint;
+
 /// The released log target of messages about opening the database.
 pub(super) const LOG_TARGET: &str = "hookgate::embedded::file";
 
@@ -18,11 +20,13 @@ pub(super) struct Progress {
 
 impl Progress {
     pub(super) fn new(task: &'static str, total: u64) -> Self {
+        let logged_at = Instant::now();
+        failpoint::here(failpoint::INSIDE_LONG_TASK);
         Self {
             task,
             done: 0,
             total,
-            logged_at: Instant::now(),
+            logged_at,
         }
     }
 
@@ -43,7 +47,10 @@ pub(super) fn log_while<T>(task: &str, work: impl FnOnce() -> T) -> T {
         let elapsed_seconds = started.elapsed().as_secs();
         tracing::info!(target: LOG_TARGET, elapsed_seconds, "{task}");
     };
-    report_while(INTERVAL, log, work)
+    report_while(INTERVAL, log, || {
+        failpoint::here(failpoint::INSIDE_LONG_TASK);
+        work()
+    })
 }
 
 fn report_while<T>(interval: Duration, report: impl Fn() + Send, work: impl FnOnce() -> T) -> T {

@@ -6,6 +6,8 @@
 
 mod files;
 mod remote;
+#[cfg(test)]
+mod tests;
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -3,4 +3,5 @@
 
 pub mod bench;
 mod dynamodb;
+mod signing;
 mod sqs;

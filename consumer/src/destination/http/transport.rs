@@ -131,3 +131,15 @@ pub(super) fn describe(error: &legacy::Error, url: &Uri) -> (FailureCause, Strin
     let host = url.host().unwrap_or_default();
     (cause, format!("no connection to {host}: {}", chain(source)))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn destinations_share_the_system_certificates() {
+        let roots = tls::shared_system_roots();
+        assert!(!roots.is_empty(), "install the package ca-certificates");
+        assert!(Arc::ptr_eq(&Transport::default().roots(), &roots));
+    }
+}

@@ -538,3 +538,20 @@ async fn concurrent_lookups_get_their_own_results(parking: &impl Parking) {
         assert_eq!(found[..4], expected.map(Some));
     }
 }
+
+#[tokio::test]
+async fn concurrent_lookups_in_a_database_share_one_statement() {
+    let (sql, settings) = crate::postgres::tests::migrated().await;
+    // This view returns the session and the start time of the statement that reads it.
+    sql.ask(
+        "DROP TABLE hookgate.parking_progress;
+         CREATE VIEW hookgate.parking_progress (effect, done) AS
+         SELECT 'effect', ARRAY[pg_backend_pid()::text, statement_timestamp()::text]",
+    )
+    .await;
+    let backlog = worker(&PostgresParking::new(settings));
+    let statement = async |key: &str| backlog.store.lookup(key, "effect").await.unwrap().done;
+    assert_ne!(statement("a").await, statement("b").await);
+    let (first, second) = tokio::join!(statement("a"), statement("b"));
+    assert_eq!(first, second);
+}

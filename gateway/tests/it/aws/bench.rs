@@ -21,7 +21,7 @@ use tokio::sync::oneshot;
 use crate::contract::{QueueBench, StoreBench, Time, scanned_ids};
 
 /// The timeout for one call. It is generous so that a busy machine does not fail a test.
-const CALL: Duration = Duration::from_secs(10);
+pub const CALL: Duration = Duration::from_secs(10);
 
 pub fn compared() -> SkewMonitor {
     (Arc::new(ClockSkew::of("aws")), Arc::new(SystemClock))

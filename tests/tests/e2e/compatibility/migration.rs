@@ -5,18 +5,20 @@ use std::error::Error;
 use std::fs;
 use std::os::unix::process::ExitStatusExt as _;
 use std::path::{Path, PathBuf};
-use std::time::UNIX_EPOCH;
+use std::process::Stdio;
+use std::time::{Duration, UNIX_EPOCH};
 
 use aws_sdk_sqs::types::Message;
-use hookgate::failpoint::{BEFORE_CHECKPOINT, INSIDE_MIGRATION};
+use hookgate::failpoint::{BEFORE_CHECKPOINT, INSIDE_LONG_TASK, INSIDE_MIGRATION};
 use hookgate::queue::consume::{QueueId, ReceiptHandle};
-use hookgate_tests::gateway::{Gateway, StartError};
+use hookgate_tests::gateway::{Gateway, StartError, command};
 use hookgate_tests::provider::Connection;
 use redb::{
     ReadableDatabase as _, ReadableTable as _, ReadableTableMetadata as _, TableDefinition,
 };
 use serde_json::json;
 use tempfile::TempDir;
+use tokio::io::{AsyncBufReadExt as _, BufReader};
 
 use super::deployment::{
     ORDERS_SECRET, ParkingStore, QUEUE_SECRET, SECRETS, read_json, release_directory,
@@ -316,4 +318,40 @@ async fn a_backup_of_format_1_is_migrated_only_after_it_is_restored() {
     fs::rename(release.join("copy/data"), &data).unwrap();
     assert_format(&data, 1);
     assert_whole(&migrated(&release).await, &fixtures, 0).await;
+}
+
+/// Starts a gateway whose tasks are delayed by the fail point action `delay`, and kills it once it has logged `text`.
+async fn assert_logs_during_start(directory: &Path, delay: &str, text: &str) {
+    let mut gateway = command(directory)
+        .arg("serve")
+        .envs(SECRETS)
+        .env("RUST_LOG", "info")
+        .env("FAILPOINTS", format!("{INSIDE_LONG_TASK}={delay}"))
+        .stdout(Stdio::null())
+        .stderr(Stdio::piped())
+        .spawn()
+        .expect("a process");
+    let mut stderr = BufReader::new(gateway.stderr.take().expect("a pipe"));
+    let mut log = String::new();
+    let read = async {
+        while !log.contains(text) && stderr.read_line(&mut log).await.expect("text") > 0 {}
+    };
+    let _ = tokio::time::timeout(Duration::from_mins(1), read).await;
+    gateway.kill().await.expect("it is killed");
+    assert!(log.contains(text), "`{text}` is not in the log:\n{log}");
+}
+
+#[tokio::test]
+async fn a_slow_check_migration_and_recovery_log_their_progress() {
+    let (_directory, release) = first_release();
+    copy(&release.join("drained/data"), &release.join("data"));
+    assert_logs_during_start(&release, "pause", "checking the database elapsed_seconds=").await;
+    assert_logs_during_start(
+        &release,
+        "1*off->sleep(2000)",
+        "migrating the claims percent=",
+    )
+    .await;
+    migrated(&release).await.kill().await.unwrap();
+    assert_logs_during_start(&release, "sleep(2000)", "reading the database percent=").await;
 }
