@@ -7,9 +7,11 @@ CARGO_FLAGS := $(if $(CI),--locked)
 CACHED := $(shell python3 -c 'import shutil; dict[str, int]' 2>/dev/null && echo scripts/build_cache.py)
 # The plugins whose published signatures the demo sends.
 DEMO := github hmac shopify slack standard-webhooks stripe
+# The benchmark of log libraries, which is a separate workspace.
+LOGS := --locked --manifest-path tests/bench/logs/Cargo.toml --target-dir $(TARGET)/bench/logs
 
-.PHONY: help setup backends build plugins languages demo console story shop test install-check chaos model fuzz bench bench-compare lint deny semver \
-	infra-check infra-plans infra-docs infra-image infra-e2e package package-check package-machine clean clean-cache
+.PHONY: help setup backends build plugins languages demo console story shop test install-check chaos model fuzz bench bench-compare bench-logs lint lint-logs deny \
+	semver infra-check infra-plans infra-docs infra-image infra-e2e package package-check package-machine clean clean-cache
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -21,7 +23,7 @@ backends: ## Install the servers that tests use: Redis, PostgreSQL, PgBouncer, D
 	@scripts/setup-backends.sh
 
 build: setup ## Build the gateway with its providers, the worker and the demo (development profile, shared with the tests)
-	@$(CACHED) scripts/timed.sh "gateway and worker" "6 minutes" cargo build $(CARGO_FLAGS) -p hookgate -p hookgate-consumer -p hookgate-tests --bins
+	@$(CACHED) scripts/timed.sh "gateway and worker" "6 to 14 minutes" cargo build $(CARGO_FLAGS) -p hookgate -p hookgate-consumer -p hookgate-tests --bins
 
 plugins: build ## Write the shipped plugins and presets as files into target/plugins
 	@rm -f $(TARGET)/plugins/*.wasm $(TARGET)/plugins/*.json
@@ -111,6 +113,9 @@ bench: backends plugins ## Measure throughput, latency and tenant isolation (rel
 bench-compare: setup ## Compare the speed of the working tree with a commit: REV=main ROUNDS=5 (two release builds)
 	@tests/bench/compare.sh "$(REV)" $(ROUNDS)
 
+bench-logs: setup ## Compare the embedded database's log with fjall, raft-engine and okaywal (release build)
+	cargo run --release $(LOGS)
+
 model: setup backends ## Test the delivery protocol with many more random schedules: CHAOS_SEEDS=20000 MODEL_CASES=5000
 	CHAOS_SEEDS=$(or $(CHAOS_SEEDS),20000) CHAOS_FROM=$(or $(CHAOS_FROM),400) MODEL_CASES=$(or $(MODEL_CASES),5000) \
 		cargo test $(CARGO_FLAGS) -p hookgate --test it -- chaos:: model:: --nocapture
@@ -137,6 +142,10 @@ lint: setup ## Check the format and lints of Rust and Python, the API documentat
 	done
 	@infra/package/version.sh
 	@python3 infra/tests/names.py
+
+lint-logs: setup ## Check the format and lints of the code of bench-logs
+	cargo fmt --check --manifest-path tests/bench/logs/Cargo.toml
+	cargo clippy $(LOGS) $(if $(CI),-- -D warnings)
 
 deny: setup ## Check the licences, bans and sources of all dependencies
 	@. scripts/install.sh && cargo_install cargo-deny 0.22.3 "which checks licences, bans and sources"

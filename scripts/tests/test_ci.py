@@ -122,9 +122,10 @@ class InputsOfThisProject(unittest.TestCase):
         inputs = {step: read_inputs(step) for step in SLOW_STEPS}
         programs = {"infra-e2e", "infra-image", "install-check", "package-check", "story"}
         for file, expected in {
-            "Cargo.lock": SLOW_STEPS - {"infra-check", "infra-plans"},
+            "Cargo.lock": SLOW_STEPS - {"infra-check", "infra-plans", "lint-logs"},
             "consumer/src/lib.rs": programs | {"semver"},
             "docs/operations/runbook.md": {"infra-e2e"},
+            "gateway/src/embedded/storage/log.rs": programs | {"lint-logs"},
             "gateway/src/lib.rs": programs,
             "infra/modules/queue/main.tf": {"infra-check", "infra-e2e", "infra-plans"},
             "plugins/github/manifest.json": programs,
