@@ -35,8 +35,10 @@ endpoint="http://127.0.0.1:$emulator_port"
 # The emulator uses a twelve-digit access key as the account ID.
 export AWS_ACCESS_KEY_ID=123456789012 AWS_SECRET_ACCESS_KEY=none AWS_EC2_METADATA_DISABLED=true
 unset AWS_PROFILE AWS_SESSION_TOKEN AWS_CA_BUNDLE
-# AUTH=true makes the emulator check signatures and IAM policies.
+# AUTH=true makes the emulator check signatures and IAM policies. By default, it also connects to a Docker daemon, and
+# opens fixed ports for SFTP and MQTT.
 AUTH=true GATEWAY_PORT=$emulator_port BIND_HOST=127.0.0.1 MINISTACK_HOST=127.0.0.1 LOG_LEVEL=WARNING \
+    DOCKER_HOST=unix:///dev/null SFTP_ENABLED=0 IOT_MTLS_ENABLED=0 \
     "$target/venv/bin/python" infra/tests/emulator.py >"$work/log" 2>&1 &
 pids+=($!)
 until_true "the emulator responds" python3 -c "import urllib.request; urllib.request.urlopen('$endpoint/_ministack/health')"

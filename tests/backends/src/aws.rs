@@ -36,6 +36,10 @@ impl Aws {
             "BIND_HOST=127.0.0.1".into(),
             "MINISTACK_HOST=127.0.0.1".into(),
             "SERVICES=dynamodb,sqs,s3,secretsmanager,ssm".into(),
+            // By default, the emulator also connects to a Docker daemon, and opens fixed ports for SFTP and MQTT.
+            "DOCKER_HOST=unix:///dev/null".into(),
+            "SFTP_ENABLED=0".into(),
+            "IOT_MTLS_ENABLED=0".into(),
             program.with_file_name("python").display().to_string(),
             "-c".into(),
             LAUNCHER.into(),
