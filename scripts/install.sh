@@ -83,6 +83,39 @@ npm_ci() {
         --fetch-retry-mintimeout 1000 --fetch-retry-maxtimeout 2000
 }
 
+# conda_install PACKAGE VERSION BUILD SHA256 DIRECTORY PROGRAM WHY: installs DIRECTORY/bin/PROGRAM from conda-forge,
+# unless PROGRAM is on the PATH. BUILD and SHA256 are those of the package for linux-64.
+conda_install() (
+    package=$1 version=$2 build=$3 checksum=$4 prefix=$5 program=$6 why=$7
+    case $prefix in /*) ;; *) prefix=$PWD/$prefix ;; esac
+    if [ -f "$prefix/version-$version" ]; then
+        say "$package $version is already installed in $prefix"
+        return
+    fi
+    rm -rf "$prefix"
+    if command -v "$program" >/dev/null 2>&1; then
+        say "using $(command -v "$program"); Hookgate is tested with $package $version"
+        return
+    fi
+    [ "$(uname -sm)" = "Linux x86_64" ] || fail "install $package $version, so that '$program' is on the PATH, then try again"
+    say "installing $package $version, $why"
+    if installer=$(command -v micromamba || command -v mamba || command -v conda); then
+        try "$package (conda-forge)" "$installer" create -q -y -p "$prefix" \
+            --override-channels -c conda-forge "$package=$version=$build"
+    else
+        { command -v curl && command -v unzip && command -v zstd; } >/dev/null ||
+            apt_install "which download and unpack $package" curl unzip zstd
+        # A package is a ZIP archive, so a program that uses no other package needs no conda.
+        mkdir -p "$prefix"
+        try "$package (curl)" curl -fsSL -o "$prefix/package.zip" \
+            "https://conda.anaconda.org/conda-forge/linux-64/$package-$version-$build.conda"
+        echo "$checksum  $prefix/package.zip" | sha256sum -c --quiet || fail "the $package package has the wrong checksum"
+        unzip -p "$prefix/package.zip" 'pkg-*' | tar --zstd -x -C "$prefix" "bin/$program"
+        rm "$prefix/package.zip"
+    fi
+    touch "$prefix/version-$version"
+)
+
 # cargo_install PROGRAM VERSION WHY: installs an unoptimized build, because optimizing would take longer than it saves.
 cargo_install() {
     if cargo install --list | grep "^$1 v$2:" >/dev/null; then return; fi

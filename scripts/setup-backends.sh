@@ -7,36 +7,6 @@ cd "$(dirname "$0")/.."
 
 target=${CARGO_TARGET_DIR:-target}
 
-# Installs SeaweedFS, an S3 server that checks signatures. Debian has no package of it.
-install_seaweedfs() {
-    version=4.18 prefix=$(cd "$target" && pwd)/seaweedfs
-    if [ -f "$prefix/version-$version" ]; then
-        say "SeaweedFS $version is already installed in $prefix"
-        return
-    fi
-    rm -rf "$prefix"
-    if command -v weed >/dev/null 2>&1; then
-        say "using $(command -v weed) as the S3 server; the tests are written for SeaweedFS $version"
-        return
-    fi
-    [ "$(uname -sm)" = "Linux x86_64" ] || fail "install SeaweedFS $version, so that 'weed' is on the PATH, then try again"
-    say "installing SeaweedFS $version, which the tests use as an S3 server"
-    if installer=$(command -v micromamba || command -v mamba || command -v conda); then
-        try "SeaweedFS (conda-forge)" "$installer" create -q -y -p "$prefix" \
-            --override-channels -c conda-forge "seaweedfs=$version=hfc2019e_0"
-    else
-        { command -v unzip && command -v zstd; } >/dev/null || apt_install "which unpack SeaweedFS" unzip zstd
-        # conda-forge's package is a ZIP archive with one statically linked program, so it needs no conda.
-        mkdir -p "$prefix"
-        try SeaweedFS curl -fsSL -o "$prefix/package.zip" "https://conda.anaconda.org/conda-forge/linux-64/seaweedfs-$version-hfc2019e_0.conda"
-        echo "9267bfd6eaa3b3c0fd8278f28cca98b8f63c8593b1ab02b309aad26043445288  $prefix/package.zip" | sha256sum -c --quiet ||
-            fail "the SeaweedFS package has the wrong checksum"
-        unzip -p "$prefix/package.zip" 'pkg-*' | tar --zstd -x -C "$prefix" bin/weed
-        rm "$prefix/package.zip"
-    fi
-    touch "$prefix/version-$version"
-}
-
 command -v redis-server >/dev/null 2>&1 || apt_install "which the tests use as a claim store" redis-server
 ls /usr/lib/postgresql/*/bin/initdb >/dev/null 2>&1 || command -v initdb >/dev/null 2>&1 ||
     apt_install "which the tests use as a database" postgresql
@@ -55,4 +25,6 @@ npm_install tests/applications "$target/applications" "the JavaScript test appli
 pip_install tests/management/requirements.txt "$target/management/venv" "the OpenAPI tools that test the management API"
 [ -n "${CHROMIUM:-}" ] || command -v chromium >/dev/null 2>&1 || apt_install "in which the console is tested" chromium
 npm_install tests/console "$target/console" "the browser driver and the accessibility checker"
-install_seaweedfs
+# SeaweedFS checks the signatures of requests. Debian has no package of it.
+conda_install seaweedfs 4.18 hfc2019e_0 9267bfd6eaa3b3c0fd8278f28cca98b8f63c8593b1ab02b309aad26043445288 \
+    "$target/seaweedfs" weed "which the tests use as an S3 server"
