@@ -1,4 +1,4 @@
-"""Plans the whole of infra/: for a new deployment, and from the states that 0.1.0 left.
+"""Plans the whole of infra/: for a new deployment, and from the states of earlier releases.
 
     plans.py ENDPOINT DIRECTORY    asks the stand-in there, works in that directory; a line for each thing shown
 
@@ -19,6 +19,7 @@ from urllib.parse import urlsplit
 
 INFRA = Path(__file__).resolve().parent.parent
 RELEASE = INFRA.parent / "tests/compatibility/0.1.0/terraform"
+RELEASE_0_3 = INFRA.parent / "tests/compatibility/75e5b73/terraform"
 SERVICE = "module.hookgate.module.service"
 TARGET_GROUP = f"{SERVICE}.aws_lb_target_group.this"
 
@@ -42,26 +43,29 @@ def create_subnet(cidr):
     return subprocess.check_output([*aws, "ec2", "create-subnet", "--vpc-id", vpc, "--cidr-block", cidr, "--query", "Subnet.SubnetId"], text=True).strip()
 
 
-# The module looks up the load balancer's subnets, so the IDs in the files of 0.1.0 are replaced with IDs that exist.
+# The module looks up the load balancer's subnets, so the IDs in the releases' files are replaced with IDs that exist.
 PUBLIC_CIDRS = ["172.31.100.0/24", "172.31.101.0/24"]
-OLD_SUBNETS = json.loads(re.search(r"public_subnet_ids *= (.*)", (RELEASE / "complete/terraform.tfvars").read_text())[1])
-SUBNETS = dict(zip(OLD_SUBNETS, map(create_subnet, PUBLIC_CIDRS)))
+PUBLIC_SUBNETS = [create_subnet(cidr) for cidr in PUBLIC_CIDRS]
+SUBNETS = {}
+for variables in [*RELEASE.glob("*/terraform.tfvars"), *RELEASE_0_3.glob("*/terraform.tfvars")]:
+    old_subnets = re.search(r"public_subnet_ids *= (.*)", variables.read_text())[1]
+    SUBNETS.update(zip(json.loads(old_subnets), PUBLIC_SUBNETS))
 
 
 class Plan:
-    """Of an example, with more arguments to its module, or with the main.tf or the state that it had in 0.1.0."""
+    """Of an example, with more arguments to its module, or with the main.tf or the state that it had in a release."""
 
-    def __init__(self, example, *options, arguments="", resources="", old_main=False, old_state=False, fails=False):
+    def __init__(self, example, *options, arguments="", resources="", release=RELEASE, old_main=False, old_state=False, fails=False):
         shutil.rmtree(work, ignore_errors=True)
         work.mkdir()
         source = INFRA / "examples" / example
-        for file in [source / "variables.tf", source / "versions.tf", *([] if old_main else [source / "outputs.tf"]), RELEASE / example / "terraform.tfvars"]:
+        for file in [source / "variables.tf", source / "versions.tf", *([] if old_main else [source / "outputs.tf"]), release / example / "terraform.tfvars"]:
             shutil.copy(file, work)
-        main = ((RELEASE / example if old_main else source) / "main.tf").read_text()
+        main = ((release / example if old_main else source) / "main.tf").read_text()
         (work / "main.tf").write_text(main.replace('"../.."', f'"{INFRA}"') + resources)
         (work / "override.tf").write_text(f'module "hookgate" {{\n{arguments}\n}}\n')
         if old_state:
-            (work / "terraform.tfstate").write_bytes(gzip.decompress((RELEASE / example / "state.json.gz").read_bytes()))
+            (work / "terraform.tfstate").write_bytes(gzip.decompress((release / example / "state.json.gz").read_bytes()))
         for file in work.glob("terraform.tf*"):
             file.write_text(re.sub("|".join(SUBNETS), lambda old: SUBNETS[old[0]], file.read_text()))
         terraform("get")
@@ -121,6 +125,13 @@ for example in ["minimal", "redis", "complete"]:
     assert plan.deleted() == [], plan.deleted()
     assert plan.actions[TARGET_GROUP] == "update"
     print(f"examples/{example}, from the state of 0.1.0: {plan.summary}")
+
+for example in ["redis", "complete"]:
+    plan = Plan(example, release=RELEASE_0_3, old_main=True, old_state=True)
+    plan.says()
+    assert plan.deleted() == [], plan.deleted()
+    assert plan.change(TARGET_GROUP)["before"], "the plan did not use the state"
+    print(f"{example}, with the main.tf and the state of 0.3.0: {plan.summary}")
 
 plan = Plan("complete", old_main=True, old_state=True)
 plan.says("high_water is 500000, but SQS FIFO looks .* first 120000 only.*hint: use at most 120000")

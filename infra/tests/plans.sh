@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Plans the whole of infra/ against the AWS emulator with each provider version, also from the states of 0.1.0.
+# Plans the whole of infra/ against the AWS emulator with each provider version, also from the states of releases.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 . infra/tests/lib.sh

@@ -1,0 +1,10 @@
+vpc_id             = "vpc-00000001"
+public_subnet_ids  = ["subnet-3c5fb44d1d1dae2b9", "subnet-913f628ab1bf17ede"]
+private_subnet_ids = ["subnet-81af1d1748475672f", "subnet-a249fa4bd0901353c"]
+image              = "registry.example/hookgate:1.0.0"
+worker_image       = "registry.example/hookgate-worker:1.0.0"
+repository_arns    = ["arn:aws:ecr:eu-central-1:123456789012:repository/hookgate"]
+certificate_arn    = "arn:aws:acm:eu-central-1:123456789012:certificate/11111111-2222-3333-4444-555555555555"
+access_log_bucket  = "access-logs"
+alarm_topic_arn    = "arn:aws:sns:eu-central-1:123456789012:alarms"
+claim_check_bucket = "hookgate-bodies"
