@@ -4,7 +4,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 . scripts/install.sh
 
-release=af32e6d
+release=75e5b733
 crates=(hookgate-consumer hookgate-freshness hookgate-message)
 work=$(realpath -m "${CARGO_TARGET_DIR:-target}")/semver
 

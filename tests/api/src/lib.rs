@@ -10,3 +10,7 @@
 #[rustfmt::skip]
 #[path = "../../compatibility/af32e6d/api/mod.rs"]
 mod af32e6d;
+
+#[rustfmt::skip]
+#[path = "../../compatibility/75e5b73/api/mod.rs"]
+mod release_75e5b73;
