@@ -7,7 +7,10 @@
 mod deployment;
 mod items;
 pub mod migration;
+mod openapi;
 mod record;
+mod remote_store;
+mod single;
 mod surface;
 mod upgrade;
 

@@ -4,18 +4,15 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Output;
 
-use hookgate_backends::aws::Aws;
-use hookgate_backends::postgres::{self, Postgres, Sql};
 use hookgate_tests::gateway::Gateway;
 use hookgate_tests::provider::{Answer, Connection};
 use hookgate_tests::worker::{self, Destination, Worker};
+use http::HeaderMap;
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use tokio::process::Command;
 
-use super::{copy, items};
-use crate::remote::site::stand_in;
-use crate::worker::create_table;
+use super::copy;
+use super::remote_store::RemoteStore;
 use crate::world;
 
 pub const QUEUE_SECRET: &str = "the-secret-of-the-queue-access-key";
@@ -37,11 +34,15 @@ pub enum ParkingStore {
 impl ParkingStore {
     /// Returns the directory of this store's fixtures.
     pub fn fixtures(self, release: &str) -> PathBuf {
-        release_directory(release).join(match self {
+        release_directory(release).join(self.name())
+    }
+
+    pub fn name(self) -> &'static str {
+        match self {
             Self::File => "file",
             Self::DynamoDb => "dynamodb",
             Self::Postgres => "postgres",
-        })
+        }
     }
 }
 
@@ -63,32 +64,48 @@ pub fn event(id: &str) -> String {
     format!("/acme/orders {id}")
 }
 
+/// Returns a request as JSON, without the header values that depend on time, port or version.
+pub fn describe_request(headers: &HeaderMap, body: &[u8]) -> Value {
+    const VARYING: [&str; 4] = [
+        "host",
+        "user-agent",
+        "webhook-signature",
+        "webhook-timestamp",
+    ];
+    let headers = headers.iter().map(|(name, value)| {
+        let value = match VARYING.contains(&name.as_str()) {
+            true => "(varies)",
+            false => value.to_str().expect("text"),
+        };
+        (name.to_string(), json!(value))
+    });
+    json!({"headers": headers.collect::<Value>(), "body": String::from_utf8_lossy(body)})
+}
+
 pub struct Deployment {
     pub gateway: Gateway,
     /// The first destination, which accepts every event.
     pub ledger: Destination,
     /// The second destination, which is called after the ledger and receives signed requests.
     pub mailer: Destination,
-    pub database: Sql,
-    dynamodb: aws_sdk_dynamodb::Client,
+    pub remote: RemoteStore,
     store: ParkingStore,
     fixtures: PathBuf,
     directory: TempDir,
-    /// The account id in the AWS emulator.
-    account: String,
 }
 
 impl Deployment {
     /// Starts the gateway, on a copy of the release's data if that has been recorded. The parking store is empty.
     pub async fn start(release: &str, store: ParkingStore) -> Self {
         let (directory, fixtures) = (world::directory(), store.fixtures(release));
+        let remote = RemoteStore::create(store).await;
         let configure = |file: PathBuf, values: &[(&str, &str)]| {
             let mut text = fs::read_to_string(&file).expect("a configuration");
             for (placeholder, value) in values {
                 text = text.replace(placeholder, value);
             }
             let name = file.file_name().expect("a name");
-            fs::write(directory.path().join(name), text).expect("a file");
+            fs::write(directory.path().join(name), remote.configure(&text)).expect("a file");
         };
         if fixtures.join("data").exists() {
             copy(&fixtures.join("data"), &directory.path().join("data"));
@@ -101,38 +118,30 @@ impl Deployment {
         let gateway = gateway.expect("the gateway starts");
         let (ledger, mailer) = (Destination::default(), Destination::default());
         let address = async |of: &Destination| of.listen().await.expect("a port").to_string();
-        let database = Postgres::shared().database().await.expect("a database");
-        let account = Aws::account();
-        let dynamodb = create_table(&stand_in().endpoint(), &account).await;
         configure(
             fixtures.join("worker.toml"),
             &[
                 ("@QUEUE@", &gateway.queue.expect("a queue").to_string()),
                 ("@LEDGER@", &address(&ledger).await),
                 ("@MAILER@", &address(&mailer).await),
-                ("@DYNAMODB@", &stand_in().endpoint()),
-                ("@POSTGRES@", &database.url),
             ],
         );
         Self {
             gateway,
             ledger,
             mailer,
-            database,
-            dynamodb,
+            remote,
             store,
             fixtures,
             directory,
-            account,
         }
     }
 
     fn environment(&self) -> Vec<(&str, &str)> {
-        let aws = [
-            ("AWS_ACCESS_KEY_ID", self.account.as_str()),
-            ("AWS_SECRET_ACCESS_KEY", "secret"),
-        ];
-        SECRETS.into_iter().chain(aws).collect()
+        SECRETS
+            .into_iter()
+            .chain(self.remote.environment())
+            .collect()
     }
 
     pub async fn worker(&self) -> Worker {
@@ -166,23 +175,10 @@ impl Deployment {
         serde_json::from_slice(&output.stdout).expect("JSON")
     }
 
-    /// Returns the mailer's latest request, without the header values that depend on time, port or version.
+    /// Returns the mailer's latest request.
     pub fn latest_request(&self) -> Value {
-        const VARYING: [&str; 4] = [
-            "host",
-            "user-agent",
-            "webhook-signature",
-            "webhook-timestamp",
-        ];
         let (headers, body) = self.mailer.latest().expect("a request");
-        let headers = headers.iter().map(|(name, value)| {
-            let value = match VARYING.contains(&name.as_str()) {
-                true => "(varies)",
-                false => value.to_str().expect("text"),
-            };
-            (name.to_string(), json!(value))
-        });
-        json!({"headers": headers.collect::<Value>(), "body": String::from_utf8_lossy(&body)})
+        describe_request(&headers, &body)
     }
 
     /// Fills the parking store from the release's fixtures.
@@ -192,17 +188,9 @@ impl Deployment {
                 let parking = self.directory.path().join("parking");
                 copy(&self.fixtures.join("parking"), &parking);
             }
-            ParkingStore::DynamoDb => {
-                let items = read_json(&self.fixtures.join("items.json"));
-                for item in items.as_array().expect("items") {
-                    let put = self.dynamodb.put_item().table_name("parking");
-                    let put = put.set_item(Some(items::from_json(item)));
-                    put.send().await.expect("the item is stored");
-                }
-            }
+            ParkingStore::DynamoDb => self.remote.load(&self.fixtures).await,
             ParkingStore::Postgres => {
-                let dump = fs::read_to_string(self.fixtures.join("dump.sql")).expect("a dump");
-                self.database.ask(&dump).await;
+                self.remote.load(&self.fixtures).await;
                 self.run("migrate", 0).await;
             }
         }
@@ -217,25 +205,8 @@ impl Deployment {
                 fs::remove_file(parking.join("admin-address")).expect("the address");
                 copy(&parking, &self.fixtures.join("parking"));
             }
-            ParkingStore::DynamoDb => {
-                let scan = self.dynamodb.scan().table_name("parking").send().await;
-                let all = scan
-                    .expect("the items")
-                    .items()
-                    .iter()
-                    .map(items::to_json)
-                    .collect();
-                write_json(&self.fixtures.join("items.json"), &all);
-            }
-            ParkingStore::Postgres => {
-                let mut dump = Command::new(postgres::program("pg_dump").expect("pg_dump"));
-                dump.args(["--no-owner", "--inserts", &self.database.url]);
-                let dump = dump.output().await.expect("pg_dump runs");
-                assert!(dump.status.success(), "{dump:?}");
-                let dump = String::from_utf8(dump.stdout).expect("text");
-                // Lines with a backslash are commands of psql, not SQL.
-                let sql = dump.split_inclusive('\n').filter(|l| !l.starts_with('\\'));
-                fs::write(self.fixtures.join("dump.sql"), sql.collect::<String>()).expect("a file");
+            ParkingStore::DynamoDb | ParkingStore::Postgres => {
+                self.remote.save(&self.fixtures).await
             }
         }
     }

@@ -3,7 +3,7 @@
 use serde_json::{Map, json};
 
 use super::deployment::{Deployment, ParkingStore, event, release_directory, write_json};
-use super::surface;
+use super::{single, surface};
 use crate::world::until;
 
 /// The application's function in PostgreSQL. It has no unique key, so a repeated call would show as a second row.
@@ -18,11 +18,14 @@ const APPLICATION: &str = "
 /// Leaves one key in each state: `delivered`, `parked` after the first of two destinations, `dropped`, and `queued`.
 async fn record(release: &str, store: ParkingStore) {
     let state = store.fixtures(release).join("state.json");
-    assert!(!state.exists(), "a release is recorded only once");
+    // Existing fixtures are never replaced.
+    if state.exists() {
+        return;
+    }
     let deployment = Deployment::start(release, store).await;
     if store == ParkingStore::Postgres {
         deployment.run("migrate", 0).await;
-        deployment.database.ask(APPLICATION).await;
+        deployment.remote.database().ask(APPLICATION).await;
     }
     let mut answers = Map::new();
     let mut send = async |ids: &[&str]| {
@@ -69,7 +72,12 @@ async fn record(release: &str, store: ParkingStore) {
 #[ignore = "writes the fixtures of the release that RELEASE names"]
 async fn the_fixtures_of_a_new_release_are_recorded() {
     let release = std::env::var("RELEASE").expect("RELEASE names a directory of fixtures");
-    record(&release, ParkingStore::File).await;
-    record(&release, ParkingStore::DynamoDb).await;
-    record(&release, ParkingStore::Postgres).await;
+    for store in [
+        ParkingStore::File,
+        ParkingStore::DynamoDb,
+        ParkingStore::Postgres,
+    ] {
+        record(&release, store).await;
+        single::record(&release, store).await;
+    }
 }

@@ -48,9 +48,9 @@ async fn commands_and_flags() -> Vec<String> {
     names
 }
 
-/// Returns one line for each name that this build offers.
-pub async fn of_build(gateway: &Gateway, worker: &Worker) -> BTreeSet<String> {
-    let mut names = BTreeSet::from_iter(commands_and_flags().await);
+/// Returns one line for each metric of both programs.
+pub async fn metrics(gateway: &Gateway, worker: &Worker) -> BTreeSet<String> {
+    let mut names = BTreeSet::new();
     for admin in [gateway.admin, worker.admin] {
         let answer = hookgate::http::client::get(admin, "/metrics").await;
         let metrics = String::from_utf8_lossy(&answer.expect("metrics").1).into_owned();
@@ -59,6 +59,13 @@ pub async fn of_build(gateway: &Gateway, worker: &Worker) -> BTreeSet<String> {
             .filter_map(|line| line.strip_prefix("# TYPE "));
         names.extend(types.map(|name_and_type| format!("metric {name_and_type}")));
     }
+    names
+}
+
+/// Returns one line for each name that this build offers.
+pub async fn of_build(gateway: &Gateway, worker: &Worker) -> BTreeSet<String> {
+    let mut names = BTreeSet::from_iter(commands_and_flags().await);
+    names.extend(metrics(gateway, worker).await);
     let providers = output("hookgate providers").await;
     let rows = providers
         .lines()

@@ -11,7 +11,7 @@ use super::surface;
 use crate::world::until;
 
 /// The directories of `tests/compatibility` that `record.rs` wrote.
-const RELEASES: [&str; 1] = ["af32e6d"];
+const RELEASES: [&str; 2] = ["af32e6d", "75e5b73"];
 
 /// Returns whether `now` contains everything in `before`. Objects may gain members, and the order of message attributes
 /// is ignored.
@@ -35,14 +35,18 @@ fn keeps(now: &Value, before: &Value) -> bool {
 }
 
 #[track_caller]
-fn assert_keeps(now: &Value, before: &Value) {
+pub fn assert_keeps(now: &Value, before: &Value) {
     assert!(keeps(now, before), "now: {now:#}\nbefore: {before:#}");
 }
 
-#[track_caller]
-fn assert_called(destination: &Destination, ids: &[&str]) {
+/// Checks that a destination receives exactly these events, in the order of each key. `ids` is sorted by key.
+async fn assert_called(destination: &Destination, ids: &[&str]) {
+    let have_arrived = || async { destination.calls() >= ids.len() };
+    until(&format!("{ids:?} arrive"), have_arrived).await;
     let expected: Vec<_> = ids.iter().map(|id| event(id)).collect();
-    assert_eq!(destination.called(), expected);
+    let mut called = destination.called();
+    called.sort_by_key(|event| event.split_once('-').map(|(key, _)| key.to_owned()));
+    assert_eq!(called, expected);
 }
 
 async fn takes_over(release: &str, store: ParkingStore) -> Deployment {
@@ -64,8 +68,16 @@ async fn takes_over(release: &str, store: ParkingStore) -> Deployment {
     let worker = deployment.worker().await;
     let is_empty = || async { deployment.queued().await.is_empty() };
     until("the queue is empty", is_empty).await;
-    assert_called(&deployment.ledger, &["queued-1", "queued-2"]);
-    assert_called(&deployment.mailer, &["queued-1", "queued-2"]);
+    // With the backlog on, a key is parked only for the destination that failed, and the ledger has got `parked-2`.
+    let has_backlog = release != "af32e6d" && store != ParkingStore::DynamoDb;
+    let all = ["parked-1", "parked-2", "parked-3", "queued-1", "queued-2"];
+    let (before_replay, after_replay) = if has_backlog {
+        (&all[2..], &all[2..])
+    } else {
+        (&all[3..], &all[1..])
+    };
+    assert_called(&deployment.ledger, before_replay).await;
+    assert_called(&deployment.mailer, &["queued-1", "queued-2"]).await;
 
     // A replay repeats the request that failed, with the same idempotency key.
     deployment.mailer.refuse(&event("parked-1"), 422);
@@ -75,10 +87,8 @@ async fn takes_over(release: &str, store: ParkingStore) -> Deployment {
     // The old worker already delivered `parked-1` to the ledger, so the ledger must not get it again.
     deployment.mailer.heal();
     deployment.run("replay --all", 0).await;
-    let ledger = ["queued-1", "queued-2", "parked-2", "parked-3"];
-    let mailer = ["queued-1", "queued-2", "parked-1", "parked-2", "parked-3"];
-    assert_called(&deployment.ledger, &ledger);
-    assert_called(&deployment.mailer, &mailer);
+    assert_called(&deployment.ledger, after_replay).await;
+    assert_called(&deployment.mailer, &all).await;
     worker.kill().await.expect("it is killed");
     deployment
 }
@@ -108,7 +118,11 @@ async fn a_queue_and_a_postgres_database_are_taken_over_whole_and_each_event_has
             "SELECT id FROM hookgate.webhook_events",
             "SELECT convert_from(body, 'UTF8')::json->>'id' FROM hookgate.outbox",
         ] {
-            let found = deployment.database.ask(&format!("{ids} ORDER BY 1")).await;
+            let found = deployment
+                .remote
+                .database()
+                .ask(&format!("{ids} ORDER BY 1"))
+                .await;
             assert_eq!(found.replace('\n', " "), ALL, "{release}: {ids}");
         }
     }
@@ -121,10 +135,16 @@ async fn every_released_command_flag_metric_and_provider_still_exists() {
         let released: BTreeSet<String> = serde_json::from_value(released).expect("names");
         let deployment = Deployment::start(release, ParkingStore::File).await;
         let worker = deployment.worker().await;
-        // Some metrics appear with the first delivery.
+        // Some metrics appear with the first delivery or failure.
+        deployment.mailer.refuse(&event("failing-1"), 422);
+        assert_eq!(deployment.send("failing-1").await.status, 202);
         assert_eq!(deployment.send("new-1").await.status, 202);
-        let is_called = || async { deployment.mailer.calls() > 0 };
-        until("an event is delivered", is_called).await;
+        let metrics = || surface::metrics(&deployment.gateway, &worker);
+        for name in released.difference(&metrics().await) {
+            if name.starts_with("metric ") {
+                until(name, || async { metrics().await.contains(name) }).await;
+            }
+        }
         let now = surface::of_build(&deployment.gateway, &worker).await;
         let gone: Vec<_> = released.difference(&now).collect();
         assert!(gone.is_empty(), "{release} had {gone:#?}");
