@@ -206,7 +206,7 @@ impl Deployment {
                 copy(&parking, &self.fixtures.join("parking"));
             }
             ParkingStore::DynamoDb | ParkingStore::Postgres => {
-                self.remote.save(&self.fixtures).await
+                self.remote.save(&self.fixtures).await;
             }
         }
     }

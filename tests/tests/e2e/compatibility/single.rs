@@ -1,6 +1,11 @@
 //! Tests that this build takes over the stores of an earlier release's `hookgate serve`: the queue and claims, backlogs,
 //! parked keys, the history, the control store, large bodies and the spill.
 
+#![allow(
+    clippy::unwrap_used,
+    reason = "a failure in a helper is a failure of the test"
+)]
+
 mod installation;
 mod record;
 

@@ -217,6 +217,7 @@ impl Installation {
 }
 
 impl Drop for Installation {
+    #[allow(clippy::print_stderr, reason = "the log of a test that fails")]
     fn drop(&mut self) {
         if std::thread::panicking() {
             let log = fs::read_to_string(self.path().join("log"));
