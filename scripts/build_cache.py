@@ -20,6 +20,7 @@ from pathlib import Path
 
 from paths import ROOT, cache_directory
 
+WORKSPACES = (".", "plugins", "plugins/transforms", "scripts/bindings")
 WASM_PROFILES = ("release", "wasm32-unknown-unknown/release")
 # Each directory below `target` that cargo builds in, with the profiles to cache.
 BUILDS = {
@@ -38,7 +39,8 @@ Listing = dict[str, tuple[int, int]]
 
 def third_party_packages() -> set[str]:
     """Returns the names of the packages that the lock files take from a registry."""
-    locks = "".join((ROOT / lock).read_text(encoding="utf-8") for lock in ("Cargo.lock", "plugins/Cargo.lock"))
+    files = [ROOT / workspace / "Cargo.lock" for workspace in WORKSPACES]
+    locks = "".join(file.read_text(encoding="utf-8") for file in files if file.exists())
     return set(re.findall(r'^name = "(.+)"\nversion = .+\nsource = ', locks, re.MULTILINE))
 
 

@@ -110,10 +110,7 @@ pub fn write(directory: &Path, name: &str, like: Option<&str>) -> Result<(), Sca
         ("sdk/Cargo.toml".into(), sdk_manifest()),
         ("sdk/wit/provider.wit".into(), WIT.into()),
     ];
-    files.extend(texts(&SDK, "sdk/src").map(|(path, text)| {
-        // In the generated crate, the WIT files are inside the SDK's directory.
-        (path, text.replace("path: \"../../wit\"", "path: \"wit\""))
-    }));
+    files.extend(texts(&SDK, "sdk/src"));
     if let Some(model) = model {
         files.extend(texts(&model.source, "src"));
         files.push(("manifest.json".into(), renamed_manifest(model, name)));
@@ -149,8 +146,6 @@ pub fn write_transform(directory: &Path, name: &str) -> Result<(), ScaffoldError
             .replace("hookgate-sdk =", "hookgate-transform =")
             .replace("[dependencies]\n", &format!("[dependencies]\n{SERDE}"))
     };
-    let sdk = include_str!("../../../plugins/transforms/sdk/src/lib.rs")
-        .replace("../../../wit/transform", "wit");
     let files = [
         (
             "Cargo.toml",
@@ -167,7 +162,14 @@ pub fn write_transform(directory: &Path, name: &str) -> Result<(), ScaffoldError
             "sdk/src/allocator.rs",
             include_str!("../../../plugins/transforms/sdk/src/allocator.rs"),
         ),
-        ("sdk/src/lib.rs", &sdk),
+        (
+            "sdk/src/generated.rs",
+            include_str!("../../../plugins/transforms/sdk/src/generated.rs"),
+        ),
+        (
+            "sdk/src/lib.rs",
+            include_str!("../../../plugins/transforms/sdk/src/lib.rs"),
+        ),
         (
             "sdk/wit/transform.wit",
             include_str!("../../../wit/transform/transform.wit"),
@@ -336,7 +338,7 @@ mod tests {
         write(&new, "acme", None).unwrap();
         let text = |name: &str| fs::read_to_string(new.join(name)).unwrap();
         assert!(text("src/lib.rs").lines().count() < 40);
-        assert!(text("sdk/src/bindings.rs").contains("path: \"wit\""));
+        assert!(text("sdk/src/generated.rs").contains("export_provider"));
         assert!(text("sdk/Cargo.toml").contains("wit-bindgen = {"));
         assert!(text("manifest.json").contains("X-acme-Signature"));
         hookgate_plugin_host::Manifest::parse(&text("manifest.json")).unwrap();

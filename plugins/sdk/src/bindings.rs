@@ -15,10 +15,4 @@
     reason = "generated code"
 )]
 
-wit_bindgen::generate!({
-    path: "../../wit",
-    world: "provider",
-    pub_export_macro: true,
-    export_macro_name: "export_provider",
-    default_bindings_module: "hookgate_sdk::bindings",
-});
+include!("generated.rs");

@@ -17,13 +17,7 @@ use serde::{Deserialize, Serialize};
     reason = "generated code"
 )]
 pub mod bindings {
-    wit_bindgen::generate!({
-        path: "../../../wit/transform",
-        world: "transform",
-        pub_export_macro: true,
-        export_macro_name: "export_transform",
-        default_bindings_module: "hookgate_transform::bindings",
-    });
+    include!("generated.rs");
 }
 
 pub use bindings::{Event, Item};
