@@ -2,13 +2,14 @@
 
 use std::cell::Cell;
 use std::panic::resume_unwind;
+use std::sync::{Mutex, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
 /// The size above which the work takes much longer than starting a thread.
 const LARGE: usize = 1 << 20;
 
-/// On a busy core, a thread with this nice value still gets a tenth of the time.
+/// A thread with this nice value gets about a ninth as much time as each other busy thread on its core.
 const NICE: i32 = 10;
 
 /// Hashing this much takes about 0.1 ms.
@@ -16,6 +17,13 @@ const PIECE: usize = 128 << 10;
 
 /// The longest total time for which one thread yields in [`pieces`], so that a busy machine cannot starve it.
 const MAX_YIELDED: Duration = Duration::from_millis(100);
+
+/// A thread is starved if it has waited for a core for this long, and for [`STARVED_RATIO`] times as long as it has run.
+const STARVED_AFTER: Duration = Duration::from_millis(200);
+const STARVED_RATIO: u32 = 8;
+
+/// How long large work keeps the normal priority after a thread was starved.
+const NORMAL_PRIORITY_PERIOD: Duration = Duration::from_mins(1);
 
 thread_local! {
     /// How much longer this thread may yield. It is zero on threads of normal priority.
@@ -35,8 +43,50 @@ pub fn pieces(bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
 }
 
 /// Runs `work`, which processes `bytes` bytes, and blocks until it ends.
+///
+/// The priority is not lowered on a machine that is so busy that this has recently starved a thread. Large deliveries would
+/// otherwise miss their deadlines, and some providers never send them again.
 pub fn lower_if_large<T: Send>(bytes: usize, work: impl FnOnce() -> T + Send) -> T {
-    if bytes <= LARGE { work() } else { lower(work) }
+    static GUARD: StarvationGuard = StarvationGuard(Mutex::new(None));
+    if bytes <= LARGE {
+        return work();
+    }
+    GUARD.run(work, || {
+        std::fs::read_to_string("/proc/thread-self/schedstat").ok()
+    })
+}
+
+/// The time until which work keeps the normal priority.
+struct StarvationGuard(Mutex<Option<Instant>>);
+
+impl StarvationGuard {
+    /// `schedstat` returns the scheduler's statistics of the calling thread.
+    fn run<T: Send>(
+        &self,
+        work: impl FnOnce() -> T + Send,
+        schedstat: impl FnOnce() -> Option<String> + Send,
+    ) -> T {
+        let normal_until = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if normal_until().is_some_and(|until| Instant::now() < until) {
+            return work();
+        }
+        let (result, statistics) = lower(|| (work(), schedstat()));
+        if statistics.as_deref().is_some_and(is_starved) {
+            *normal_until() = Some(Instant::now() + NORMAL_PRIORITY_PERIOD);
+        }
+        result
+    }
+}
+
+/// The first two fields of `schedstat` are the nanoseconds that a thread has run, and has waited for a core.
+fn is_starved(schedstat: &str) -> bool {
+    let mut times = schedstat
+        .split(' ')
+        .map(|field| field.parse().map(Duration::from_nanos));
+    let (Some(Ok(running)), Some(Ok(waiting))) = (times.next(), times.next()) else {
+        return false;
+    };
+    waiting >= STARVED_AFTER.max(running * STARVED_RATIO)
 }
 
 /// Runs `work` at a lower priority, and blocks until it ends.
@@ -83,6 +133,20 @@ mod tests {
         assert_eq!(remaining(), Duration::ZERO);
         assert_eq!(lower(|| MAY_YIELD.get()), MAX_YIELDED);
         assert!(lower(remaining) < MAX_YIELDED);
+    }
+
+    #[test]
+    fn work_keeps_the_normal_priority_for_a_while_after_a_thread_was_starved() {
+        let guard = StarvationGuard(Mutex::new(None));
+        let is_lowered = |running_ms: u64, waiting_ms: u64| {
+            let schedstat = || Some(format!("{running_ms}000000 {waiting_ms}000000 7\n"));
+            guard.run(|| !MAY_YIELD.get().is_zero(), schedstat)
+        };
+        // Only the last of these is starved.
+        assert!(is_lowered(1, 199) && is_lowered(100, 799) && is_lowered(100, 800));
+        assert!(!is_lowered(1, 0));
+        *guard.0.lock().unwrap() = Some(Instant::now());
+        assert!(is_lowered(1, 0));
     }
 
     #[test]

@@ -128,8 +128,14 @@ impl OffloadPool {
         };
         let (plugin, setup) = (Arc::clone(&ready.plugin), Arc::clone(&ready.setup));
         let delivery = Arc::clone(delivery);
-        blocking(delivery.body.len(), move || {
-            let handled = plugin.handle(&delivery, &setup);
+        on_blocking_thread(move || {
+            let size = delivery.body.len();
+            let call = || plugin.handle(&delivery, &setup);
+            let mut handled = lower_if_large(size, LogContext::followed(call));
+            // At the lower priority, the call may have spent its time waiting for a core.
+            if size > MAX_MESSAGE && matches!(handled, Err(PluginFault::WallClock { .. })) {
+                handled = call();
+            }
             drop(place);
             handled
         })
@@ -143,7 +149,13 @@ pub(super) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, Outcome> {
     let work = LogContext::followed(work);
-    let called = tokio::task::spawn_blocking(move || lower_if_large(bytes, work)).await;
+    on_blocking_thread(move || lower_if_large(bytes, work)).await
+}
+
+async fn on_blocking_thread<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, Outcome> {
+    let called = tokio::task::spawn_blocking(LogContext::followed(work)).await;
     called.map_err(|error| match error.try_into_panic() {
         Ok(panic) => resume_unwind(panic),
         // The runtime is shutting down.
@@ -207,11 +219,18 @@ mod tests {
     }
 
     fn ready(fuel: u64) -> (ReadySource, Arc<Computes>, std::sync::mpsc::Sender<()>) {
+        ready_with(says(), fuel)
+    }
+
+    fn ready_with(
+        plain: FakePlugin,
+        fuel: u64,
+    ) -> (ReadySource, Arc<Computes>, std::sync::mpsc::Sender<()>) {
         let rules = (policy(), IdentityRules::default());
         let source = source("t", &Arc::new(says()), &Telemetry::default(), rules);
         let (end, ends) = channel();
         let plugin = Arc::new(Computes {
-            plain: says(),
+            plain,
             fuel,
             ends: Mutex::new(ends),
             ran_on: Mutex::default(),
@@ -297,6 +316,22 @@ mod tests {
         assert!(first);
         end.send(()).unwrap();
         assert!(ask(&offload, "busy", &busy, LARGE, 0).await, "it is free");
+    }
+
+    #[tokio::test]
+    async fn a_call_that_times_out_at_the_lower_priority_is_repeated_once() {
+        for (size, calls) in [(MAX_MESSAGE, 1), (MAX_MESSAGE + 1, 2)] {
+            let fault = PluginFault::WallClock {
+                limit: Duration::ZERO,
+            };
+            let slow = FakePlugin::of(r#"{"v":1,"name":"acme","version":"1"}"#, Err(fault));
+            let (ready, plugin, end) = ready_with(slow, 0);
+            for _ in 0..3 {
+                end.send(()).unwrap();
+            }
+            assert!(!ask(&OffloadPool::default(), "t", &ready, size, 0).await);
+            assert_eq!(plugin.ran_on.lock().unwrap().len(), calls);
+        }
     }
 
     #[tokio::test]
