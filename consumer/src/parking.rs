@@ -289,6 +289,11 @@ pub async fn first(
 /// The duration of a worker's lease on a key that it is retrying. The lease expires unless the worker renews it.
 pub const TAKEN: Duration = Duration::from_secs(15);
 
+/// Returns [`TAKEN`], unless a test has shortened it.
+pub(crate) fn lease_duration() -> Duration {
+    hookgate_process::failpoint::timer("key-lease", TAKEN)
+}
+
 #[cfg(test)]
 pub(crate) mod tests;
 

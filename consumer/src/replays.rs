@@ -17,6 +17,7 @@ use std::time::Duration;
 
 use hookgate_history::{HistoryError, Renewal, Replay, StoreThread};
 use hookgate_process::clock::SystemClock;
+use hookgate_process::failpoint::timer;
 use hookgate_process::outage::OutageLog;
 use tokio::task::{Id, JoinSet};
 use tokio::time::{Instant, sleep, timeout};
@@ -44,6 +45,10 @@ const MAX_JOBS: usize = 16;
 
 /// How long a job keeps its place while others wait for one. A job may wait for a paused destination indefinitely.
 const TIME_SLICE: Duration = Duration::from_secs(15);
+
+fn lease_duration() -> Duration {
+    timer("replay-lease", LEASE)
+}
 
 struct RunningJob {
     id: u64,
@@ -161,7 +166,7 @@ impl<D: Deliver, P: Parking> Scheduler<D, P> {
                 let unchanged = before.get(&seen.id).filter(|(known, _)| *known == renewal);
                 let since = unchanged.map_or(now, |(_, since)| *since);
                 self.renewals.insert(seen.id, (renewal, since));
-                if now - since < LEASE {
+                if now - since < lease_duration() {
                     continue;
                 }
             }
@@ -204,7 +209,7 @@ impl<D: Deliver, P: Parking> Scheduler<D, P> {
     /// Stops up to `count` of the jobs whose time slices have ended, oldest first.
     fn make_room(&self, count: usize) {
         let mut running: Vec<_> = self.running.values().collect();
-        running.retain(|job| job.since.elapsed() >= TIME_SLICE);
+        running.retain(|job| job.since.elapsed() >= timer("replay-time-slice", TIME_SLICE));
         running.sort_by_key(|job| job.since);
         running.iter().take(count).for_each(|job| job.stop.cancel());
     }

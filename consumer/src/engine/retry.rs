@@ -20,7 +20,7 @@ use crate::destination::Deliver;
 use crate::parking::backlog::parked::ParkedScope;
 use crate::parking::backlog::record::{BacklogId, BacklogState, RetryRate};
 use crate::parking::view::ParkedView;
-use crate::parking::{KEYS_PAGE, KeyState, Parking, ParkingError, TAKEN};
+use crate::parking::{KEYS_PAGE, KeyState, Parking, ParkingError, lease_duration};
 use crate::telemetry::Telemetry;
 use crate::work::backlog::scheduler::DrainReason;
 use crate::work::rate::RateSchedule;
@@ -239,7 +239,7 @@ impl<P: Parking> RetryLease<P> {
     /// Renews the lease periodically, so that no other worker takes over the key during a long attempt.
     async fn keep(&self) -> ! {
         loop {
-            sleep(TAKEN / 3).await;
+            sleep(lease_duration() / 3).await;
             self.renew().await;
         }
     }

@@ -31,7 +31,9 @@ use hookgate_net::proxy::Proxy;
 
 use super::command::{Audit, Change, Step};
 use super::view::parked_in_backlog;
-use super::{FINISHED, Key, KeyState, NEXT_PLACE, ParkedEvent, Parking, ParkingError, TAKEN};
+use super::{
+    FINISHED, Key, KeyState, NEXT_PLACE, ParkedEvent, Parking, ParkingError, lease_duration,
+};
 use crate::aws::ClientSettings;
 use crate::event::Event;
 use crate::failpoint;
@@ -229,7 +231,7 @@ impl Parking for DynamoParking {
     }
 
     async fn take(&self, group: &str, now: u64) -> Result<Option<Key>, ParkingError> {
-        let until = now + u64::try_from(TAKEN.as_millis()).unwrap_or(u64::MAX);
+        let until = now + u64::try_from(lease_duration().as_millis()).unwrap_or(u64::MAX);
         self.update_key(
             group,
             "SET #worker = :mine, #until = :until",

@@ -13,7 +13,9 @@ use tokio_postgres::Row;
 
 use super::command::{Audit, Change};
 use super::view::parked_in_backlog;
-use super::{FINISHED, Key, KeyState, NEXT_PLACE, ParkedEvent, Parking, ParkingError, TAKEN};
+use super::{
+    FINISHED, Key, KeyState, NEXT_PLACE, ParkedEvent, Parking, ParkingError, lease_duration,
+};
 use crate::event::Event;
 use crate::failpoint;
 use crate::outcome::Failure;
@@ -219,7 +221,11 @@ impl Parking for PostgresParking {
         let take = "
             UPDATE {schema}.parked_keys SET taken_by = $2, taken_until = $3 + $4
             WHERE key = $1 AND is_retried AND (taken_by IS NULL OR taken_by = $2 OR taken_until < $3) RETURNING *";
-        let (session, now, lasts) = (self.begin().await?, number(now), number(TAKEN.as_millis()));
+        let (session, now, lasts) = (
+            self.begin().await?,
+            number(now),
+            number(lease_duration().as_millis()),
+        );
         let taken = session
             .rows(take, &[&group, &self.worker, &now, &lasts])
             .await?;

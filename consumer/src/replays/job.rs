@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::attempt::targets;
 use super::queue::EarlierFailures;
-use super::{LEASE, LOG_TARGET};
+use super::{LOG_TARGET, lease_duration};
 use crate::clock::wall_ms;
 use crate::destination::Deliver;
 use crate::parking::Parking;
@@ -122,7 +122,7 @@ impl<D: Deliver, P: Parking> Job<D, P> {
 
     /// Returns the time until which this worker may act on the job.
     pub fn lease_end(&self) -> Instant {
-        self.renewed + LEASE - MARGIN
+        self.renewed + lease_duration() - MARGIN
     }
 
     /// Calls the store, for no longer than the lease lasts.

@@ -135,6 +135,8 @@ impl Sandbox {
     /// Creates the engine and reserves memory for the sandboxes.
     pub fn new(limits: SandboxLimits) -> Result<Self, SandboxError> {
         let cache = limits.cache.as_deref().map(open_cache).transpose()?;
+        let cache =
+            cache.or_else(|| open_cache(&hookgate_process::failpoint::plugin_cache()?).ok());
         Self::with_cache(limits, cache)
     }
 

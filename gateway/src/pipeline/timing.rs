@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use hookgate_process::failpoint::timer;
 use tokio::time::{Instant, sleep, timeout_at};
 
 /// The time limits on which the delivery protocol's guarantees depend. Configured values are validated against each
@@ -25,8 +26,8 @@ pub struct Timing {
 impl Default for Timing {
     fn default() -> Self {
         Self {
-            claim_timeout: Duration::from_secs(1),
-            enqueue_timeout: Duration::from_secs(2),
+            claim_timeout: timer("claim-timeout", Duration::from_secs(1)),
+            enqueue_timeout: timer("enqueue-timeout", Duration::from_secs(2)),
             window: Duration::from_secs(300),
             skew: Duration::from_secs(10),
             settle_for: Duration::from_secs(600),

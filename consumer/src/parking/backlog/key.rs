@@ -15,7 +15,7 @@ use super::store::{BacklogStore, BacklogWrite, KeyChange, after_position};
 use super::writer::BatchWriter;
 use crate::clock::{milliseconds, wall_ms};
 use crate::guard;
-use crate::parking::{FailureRecord, NEXT_PLACE, ParkingError, TAKEN};
+use crate::parking::{FailureRecord, NEXT_PLACE, ParkingError, lease_duration};
 
 /// The number of interrupted attempts after which a key is parked.
 pub(crate) const MAX_INTERRUPTIONS: u32 = 5;
@@ -126,7 +126,10 @@ impl KeyBacklog {
     /// Returns the time since this task's lease was written, or `None` without the lease.
     pub fn lease_age(&self) -> Option<Duration> {
         let lease = self.record.as_ref()?.lease.filter(|_| self.is_leased())?;
-        Some(TAKEN.saturating_sub(Duration::from_millis(lease.until.saturating_sub(wall_ms()))))
+        Some(
+            lease_duration()
+                .saturating_sub(Duration::from_millis(lease.until.saturating_sub(wall_ms()))),
+        )
     }
 
     /// Returns whether another task holds a valid lease. In a store for one worker, the leases of an earlier process
@@ -209,7 +212,7 @@ impl KeyBacklog {
     }
 
     fn grant_lease(&self, record: &mut KeyRecord, now: u64) {
-        let until = now + milliseconds(TAKEN);
+        let until = now + milliseconds(lease_duration());
         record.lease = Some(LeaseRecord {
             worker: self.worker,
             token: self.token,

@@ -8,9 +8,9 @@ use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use crate::failpoint;
-use crate::parking::TAKEN;
 use crate::parking::backlog::key::{KeyBacklog, LeaseResult};
 use crate::parking::backlog::record::{BacklogState, PlacedEntry};
+use crate::parking::lease_duration;
 use crate::telemetry::Telemetry;
 use crate::work::{LOG_TARGET, Waiting, WorkLease, report_parked};
 
@@ -99,7 +99,7 @@ impl<'a> EntryLease<'a> {
         let renewals = async {
             let mut age = self.initial_age;
             loop {
-                sleep((TAKEN / 3).saturating_sub(std::mem::take(&mut age))).await;
+                sleep((lease_duration() / 3).saturating_sub(std::mem::take(&mut age))).await;
                 if self.is_held.load(Relaxed) {
                     self.renew(Duration::ZERO).await;
                 }
@@ -120,8 +120,12 @@ impl WorkLease for EntryLease<'_> {
 
     async fn lasts(&self) -> bool {
         let is_retry = self.state == BacklogState::Retry;
-        self.renew(if is_retry { FRESH_RETRY } else { TAKEN / 2 })
-            .await
+        self.renew(if is_retry {
+            FRESH_RETRY
+        } else {
+            lease_duration() / 2
+        })
+        .await
     }
 
     /// An operator's retry keeps its place until it ends. Any other entry releases the lease instead of waiting with it.
@@ -173,11 +177,11 @@ mod tests {
         };
         key.add(&mut new, None).await.unwrap();
         let entry = key.first().await.unwrap().unwrap();
-        sleep(TAKEN / 10 * 9).await;
+        sleep(lease_duration() / 10 * 9).await;
 
         let (stop, telemetry) = (CancellationToken::new(), Telemetry::default());
         let lease = EntryLease::new(&mut key, &entry, BacklogState::Waiting, &stop, &telemetry);
-        lease.during(sleep(TAKEN / 5)).await;
-        assert!(key.lease_age().unwrap() < TAKEN / 2);
+        lease.during(sleep(lease_duration() / 5)).await;
+        assert!(key.lease_age().unwrap() < lease_duration() / 2);
     }
 }
