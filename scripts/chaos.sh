@@ -18,7 +18,7 @@ run() {
 # Use --workspace so that the features match the regular build and nothing is recompiled.
 e2e="cargo test ${CARGO_FLAGS:-} --workspace --test e2e"
 
-run CHAOS_SEEDS="${CHAOS_SEEDS:-1000}" CHAOS_FROM="${CHAOS_FROM:-60}" $e2e crash:: -- --nocapture
+run CHAOS_SEEDS="${CHAOS_SEEDS:-1000}" CHAOS_FROM="${CHAOS_FROM:-20}" $e2e crash:: -- --nocapture
 # Some tests wait five minutes for the SQS deduplication window, so run the remote chaos tests at the same time.
 run CHAOS_REMOTE_SEEDS="${CHAOS_REMOTE_SEEDS:-60}" CHAOS_REMOTE_FROM="${CHAOS_REMOTE_FROM:-1000}" \
     HERD_SECONDS="${HERD_SECONDS:-60}" \
@@ -28,6 +28,9 @@ run CHAOS_REMOTE_SEEDS="${CHAOS_REMOTE_SEEDS:-60}" CHAOS_REMOTE_FROM="${CHAOS_RE
 # mistaken for duplicates, whatever fails. These tests run in memory, so thousands of schedules take only minutes.
 run CHAOS_SEEDS="${CHAOS_ALIKE_SEEDS:-2000}" CHAOS_FROM="${CHAOS_FROM:-1000}" \
     cargo test ${CARGO_FLAGS:-} --workspace --test it chaos::alike -- --nocapture
+
+# Compare the plugins with independent computations of their signatures.
+run DIFFERENTIAL_CASES=6000 cargo test ${CARGO_FLAGS:-} --workspace --test it differential::
 
 # Kill the worker while it parks events and while it retries them.
 run CHAOS_WORKER_SEEDS="${CHAOS_WORKER_SEEDS:-10}" $e2e worker::poison -- --nocapture

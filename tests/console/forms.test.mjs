@@ -84,6 +84,8 @@ scenario('a form keeps the other settings, and does not overwrite a concurrent c
 });
 
 scenario('a filter, a template and a subscription are set, and an event is previewed', {}, async ({ sample, page, signInAs, open, sees, finds, follow, fill, press }) => {
+  // Unless the plugin cache has the template engine, the preview compiles it, which takes minutes on a busy machine.
+  page.setDefaultTimeout(300_000);
   const [markup, template] = ['</textarea><script>alert(1)</script>', '{\n"text": "Hi {{ body.name }}"\n}'];
   const settings = async (path) => (await sample.api('GET', `tenants/acme/${path}`)).settings;
   const submit = (button) => Promise.all([page.waitForEvent('load'), press(button)]);

@@ -1,4 +1,4 @@
-//! Compares each HMAC scheme with an independent implementation. Thousands of deliveries with arbitrary bodies are
+//! Compares each HMAC scheme with an independent implementation. Many deliveries with arbitrary bodies are
 //! signed here with `ring`, following the provider's documentation. Each is tested unchanged and with one bit flipped.
 
 use std::collections::BTreeMap;
@@ -270,8 +270,13 @@ fn generic(n: usize, key: &[u8], body: &[u8]) -> (&'static WasmPlugin, Signed) {
 /// The number of schemes under test: 9 provider-specific ones, plus every combination for the generic plugin.
 const FAMILIES: usize = 9 + 4 * 4 * 3;
 
+/// Returns the number of cases, which `make chaos` raises.
+fn cases() -> u32 {
+    std::env::var("DIFFERENTIAL_CASES").map_or(1_000, |cases| cases.parse().unwrap())
+}
+
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(6_000))]
+    #![proptest_config(ProptestConfig::with_cases(cases()))]
     #[test]
     fn every_hmac_family_agrees_with_an_independent_computation(
         n in 0..FAMILIES,

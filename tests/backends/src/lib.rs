@@ -13,12 +13,25 @@ pub mod proxy;
 pub mod redis;
 pub mod s3;
 
-/// Finds a program that `make backends` installed, by searching for `venv/bin` in the directories above the running
-/// executable.
-pub fn in_venv(name: &str) -> Option<std::path::PathBuf> {
+use std::path::PathBuf;
+
+/// Fails a test of `make test` that needs `program`, so that the mistake also shows on a machine that has the program.
+fn assert_level_allows(program: &str) {
+    assert!(
+        std::env::var_os("TEST_LEVEL").is_none_or(|level| level != "test"),
+        "`make test` must work without {program}\nhint: list this test under [test-backends] in tests/levels.txt"
+    );
+}
+
+/// Finds a path that `make backends` installed, by searching the directories above the running executable.
+pub fn installed(path: &str) -> Option<PathBuf> {
+    assert_level_allows(path);
     let running = std::env::current_exe().ok()?;
-    let mut found = running
-        .ancestors()
-        .map(|above| above.join("venv/bin").join(name));
-    found.find(|path| path.is_file())
+    let mut candidates = running.ancestors().map(|above| above.join(path));
+    candidates.find(|candidate| candidate.exists())
+}
+
+/// Finds a program in the virtual environment that `make backends` created.
+pub fn in_venv(name: &str) -> Option<PathBuf> {
+    installed(&format!("venv/bin/{name}"))
 }

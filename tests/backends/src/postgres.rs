@@ -32,6 +32,7 @@ pub struct Postgres {
 /// Finds a PostgreSQL program. Prefers the newest version in Debian's directories, which are not on the `PATH`, and
 /// falls back to the `PATH`.
 pub fn program(name: &str) -> Result<PathBuf, StartError> {
+    crate::assert_level_allows(name);
     let debian = (13..30)
         .rev()
         .map(|major| format!("/usr/lib/postgresql/{major}/bin").into());

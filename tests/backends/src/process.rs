@@ -97,6 +97,7 @@ impl Process {
         by_hand: &'static str,
         arguments: impl FnOnce(&Path) -> io::Result<Vec<String>>,
     ) -> Result<Self, StartError> {
+        crate::assert_level_allows(program);
         if !is_installed(program) {
             let program = program.to_owned();
             return Err(StartError::Missing { program, by_hand });

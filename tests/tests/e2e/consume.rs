@@ -12,6 +12,7 @@ mod refusals;
 mod restarts;
 
 use std::net::SocketAddr;
+use std::sync::{Arc, LazyLock};
 
 use hookgate_backends::aws::Aws;
 use hookgate_tests::gateway::{self, Gateway};
@@ -39,7 +40,9 @@ pub struct Consumed {
     pub directory: TempDir,
     pub gateway: Gateway,
     /// The AWS emulator that hosts the queue, or `None` if the gateway uses its embedded queue.
-    stand_in: Option<Aws>,
+    stand_in: Option<Arc<Aws>>,
+    /// The name of the queue, without `.fifo`.
+    queue_name: String,
 }
 
 /// Creates a directory whose configuration has the lines `more` and one source.
@@ -83,15 +86,32 @@ impl Consumed {
     /// receives.
     pub async fn at_stand_in(more: &str) -> Self {
         let aws = Aws::start().unwrap_or_else(|error| panic!("{error}"));
+        Self::in_emulator(Arc::new(aws), "events".into(), more).await
+    }
+
+    /// Like [`Self::at_stand_in`], but creates a queue with a unique name in an emulator that is started only once.
+    pub async fn in_shared_emulator() -> Self {
+        static AWS: LazyLock<Arc<Aws>> =
+            LazyLock::new(|| Arc::new(Aws::start().unwrap_or_else(|error| panic!("{error}"))));
+        Self::in_emulator(
+            Arc::clone(&AWS),
+            format!("{}-events", fastrand::u64(..)),
+            "",
+        )
+        .await
+    }
+
+    async fn in_emulator(aws: Arc<Aws>, queue_name: String, more: &str) -> Self {
         let at = aws.endpoint();
         let directory = configured(&format!(
             "[aws]\nregion = \"eu-central-1\"\nendpoint = \"{at}\"\n\
-             [queue]\nkind = \"sqs\"\nsqs.url = \"{at}/000000000000/events.fifo\"\n{more}"
+             [queue]\nkind = \"sqs\"\nsqs.url = \"{at}/000000000000/{queue_name}.fifo\"\n{more}"
         ));
         let (code, _, said) = hookgate(&directory, "dev create-tables").await;
         assert_eq!(code, 0, "{said}");
         Self {
             stand_in: Some(aws),
+            queue_name,
             ..Self::serve(directory, &[]).await
         }
     }
@@ -103,6 +123,7 @@ impl Consumed {
             directory,
             gateway: started.unwrap_or_else(|error| panic!("{error}")),
             stand_in: None,
+            queue_name: "events".into(),
         }
     }
 
@@ -159,6 +180,8 @@ impl Consumed {
 
     /// Returns a consumer with a valid access key.
     pub fn consumer(&self) -> Consumer {
-        Consumer::new(self.queue(), "worker", ACCESS_SECRET)
+        let mut consumer = Consumer::new(self.queue(), "worker", ACCESS_SECRET);
+        consumer.url = consumer.url.replace("events", &self.queue_name);
+        consumer
     }
 }

@@ -26,7 +26,7 @@ use provider::{Line, Providers};
 use crate::world;
 
 /// The default number of runs.
-const SEEDS: u64 = 60;
+const SEEDS: u64 = 20;
 
 /// The number of concurrent runs. It is chosen for two cores, since a gateway mostly waits for the disk.
 const AT_ONCE: usize = 4;

@@ -28,7 +28,7 @@ use serde_json::Value;
 use crate::world::{self, until};
 
 const SECRET: &str = "a secret of the provider";
-const ENVIRONMENT: [(&str, &str); 1] = [("SECRET", SECRET)];
+const ENVIRONMENT: [(&str, &str); 2] = [("SECRET", SECRET), world::SHORT_TIMERS];
 
 /// A directory with a `hookgate.toml`. The file is not polled, so that a test decides when it is reloaded.
 struct Site {

@@ -33,8 +33,7 @@ use crate::world::{self, port, until, until_zero};
 const TABLE: &str = "parking";
 /// The prefix of the event names that the mock destination records.
 const SOURCE: &str = "/acme/orders ";
-/// How long a test waits for a few events to pass through the parking store. Each takes several requests to the AWS
-/// emulator, which has one thread for all tests.
+/// How long a test waits for a few events to pass through the parking store. Each takes several requests.
 const PARKING_DEADLINE: std::time::Duration = std::time::Duration::from_mins(2);
 
 /// The store in which the worker parks failed events.
@@ -56,6 +55,8 @@ struct Site {
     directory: tempfile::TempDir,
     /// The account id in the AWS emulator.
     account: String,
+    /// The endpoint of the parking table, or empty with another store.
+    dynamodb: String,
     /// The address in `admin.listen`.
     admin: SocketAddr,
 }
@@ -70,11 +71,11 @@ impl Site {
         match parking {
             Parking::File => {}
             Parking::Table => {
-                create_table(&stand_in().endpoint(), &site.account).await;
+                create_table(&site.dynamodb, &site.account).await;
                 site.run("migrate", 0).await;
             }
             Parking::TableWithoutBacklog => {
-                create_table(&stand_in().endpoint(), &site.account).await;
+                create_table(&site.dynamodb, &site.account).await;
             }
             Parking::Database => drop(said(site.path(), "migrate", 0).await),
         }
@@ -84,6 +85,7 @@ impl Site {
     /// Creates a site for this gateway, without creating any tables that the parking store needs.
     async fn beside(consumed: Consumed, parking: Parking) -> Self {
         let account = Aws::account();
+        let mut dynamodb = String::new();
         let parking = match parking {
             Parking::File => String::new(),
             Parking::Database => {
@@ -91,13 +93,13 @@ impl Site {
                 format!("[parking]\ndatabase = 'main'\n[databases.main]\nurl = '{url}'\n")
             }
             Parking::Table | Parking::TableWithoutBacklog => {
-                let endpoint = stand_in().endpoint();
+                dynamodb = start_dynamodb().await;
                 format!(
                     r#"
 [parking]
 table = "{TABLE}"
 region = "eu-central-1"
-endpoint = "{endpoint}"
+endpoint = "{dynamodb}"
 "#
                 )
             }
@@ -149,13 +151,15 @@ to = ["effects"]
             url: format!("http://{at}/"),
             directory,
             account,
+            dynamodb,
             admin,
         }
     }
 
-    fn environment<'a>(&'a self, failpoints: &'a str) -> [(&'static str, &'a str); 3] {
+    fn environment<'a>(&'a self, failpoints: &'a str) -> [(&'static str, &'a str); 4] {
         [
             ("FAILPOINTS", failpoints),
+            world::SHORT_TIMERS,
             ("AWS_ACCESS_KEY_ID", &self.account),
             ("AWS_SECRET_ACCESS_KEY", "secret"),
         ]
@@ -297,6 +301,18 @@ fn backlog_size(line: &str) -> usize {
     let before = line.split_once(" in the backlog");
     let count = before.and_then(|(before, _)| before.rsplit(' ').next());
     count.map_or(0, |count| count.parse().expect("a number"))
+}
+
+/// Starts a DynamoDB emulator that ends with the test, and returns its endpoint. The shared AWS emulator has one thread, which
+/// the workers of several tests would overload.
+async fn start_dynamodb() -> String {
+    let database = dynoxide::Database::memory().expect("a database");
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0")
+        .await
+        .expect("a listener");
+    let address = listener.local_addr().expect("its address");
+    tokio::spawn(dynoxide::server::serve_on(listener, database));
+    format!("http://{address}")
 }
 
 /// Creates the parking table in an account of the AWS emulator. Returns a client of that account.

@@ -21,6 +21,10 @@ pub const PLUGIN_CRATES: &str = concat!(env!("CARGO_TARGET_TMPDIR"), "/plugin-cr
 /// The value of `plugins.cache`, so that only the first gateway of all tests compiles a plugin.
 pub const PLUGIN_CACHE: &str = concat!(env!("CARGO_TARGET_TMPDIR"), "/compiled-plugins");
 
+/// Shortens the timers that tests would otherwise wait for, such as the leases of a killed worker.
+pub const SHORT_TIMERS: (&str, &str) =
+    ("FAILPOINT_TIMERS", "key-lease=5000;replay-time-slice=3000");
+
 /// The shortest and longest pause between two checks of a condition. A check is often a request or a process, so the pause
 /// grows with the wait, and a test that waits long leaves the cores to the others.
 const MIN_POLL: Duration = Duration::from_millis(5);

@@ -30,7 +30,7 @@ macro_rules! contract {
 
             #[tokio::test]
             async fn stand_in() {
-                let gateway = Consumed::at_stand_in("").await;
+                let gateway = Consumed::in_shared_emulator().await;
                 let case = async move { super::$case(&gateway, &gateway.consumer()).await };
                 let holds = tokio::spawn(case).await.is_ok();
                 judge(holds, &[$($wrong)?]);

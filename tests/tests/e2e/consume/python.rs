@@ -71,12 +71,10 @@ except ClientError as error:
     assert "(SignatureDoesNotMatch)" in str(error) and "Signature expired: 2020" in str(error), error
 "#;
 
-/// Finds a path that `make backends` installed, by searching the directories above the test binary.
+/// Finds a path that `make backends` installed.
 pub fn installed(at: &str) -> PathBuf {
-    let program = std::env::current_exe().expect("this program");
-    let mut above = program.ancestors();
-    let found = above.find_map(|above| Some(above.join(at)).filter(|at| at.exists()));
-    found.unwrap_or_else(|| panic!("{at} is not installed: `make backends`"))
+    hookgate_backends::installed(at)
+        .unwrap_or_else(|| panic!("{at} is not installed: `make backends`"))
 }
 
 /// Returns the Python interpreter of the virtual environment that has boto3.

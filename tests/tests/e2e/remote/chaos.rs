@@ -129,7 +129,7 @@ async fn reported(seed: u64) -> (Tally, Option<String>) {
     let failure = (!wrong.is_empty()).then(|| {
         format!(
             "seed {seed}: {}\n  plan: {deaths}\n  again: CHAOS_REMOTE_FROM={seed} CHAOS_REMOTE_SEEDS=1 make \
-             test FILTER='remote::chaos --nocapture'",
+             test-backends FILTER='remote::chaos --nocapture'",
             wrong.join("\n  ")
         )
     });

@@ -30,6 +30,12 @@ const CONNECTIONS: usize = 100;
 /// The amount by which a gateway's memory may grow after warm-up.
 const MORE_MEMORY: usize = 64 << 20;
 
+/// The timeout for thousands of requests. It demands no rate that a busy machine would miss.
+const LOAD_DEADLINE: Duration = Duration::from_mins(5);
+
+/// A separate emulator, because this load would make other tests' requests to the shared one time out.
+static AWS: LazyLock<Aws> = LazyLock::new(|| Aws::start().expect("the emulator starts"));
+
 const PRESSURE: &str = "\n[queue.pressure]\nhigh_water = 300\nlow_water = 200\npoll = \"100ms\"\n";
 
 /// The number of responses for each status code.
@@ -46,7 +52,7 @@ struct Run {
 impl Run {
     fn goes_on(&self) -> bool {
         let now = Instant::now();
-        now < self.until || (!self.is_herd() && now < self.until + world::DEADLINE)
+        now < self.until || (!self.is_herd() && now < self.until + LOAD_DEADLINE)
     }
 
     fn is_herd(&self) -> bool {
@@ -149,8 +155,7 @@ async fn pressure(gateway: &Gateway) -> String {
 async fn more_than_the_queue_takes_is_told_to_come_later_and_nothing_acknowledged_is_lost() {
     let _exclusive = super::HEAVY_LOAD.lock().await;
     let seconds = std::env::var("HERD_SECONDS").map_or(3, |text| text.parse().expect("a number"));
-    let aws = Aws::start().unwrap_or_else(|error| panic!("{error}"));
-    let site = Arc::new(Site::at(Kind::Redis, &aws).await);
+    let site = Arc::new(Site::at(Kind::Redis, &AWS).await.with_long_timeouts());
     let member = site.member_in(narrow(&site, &site.direct()), "").await;
     assert_eq!(
         member.deliver(&site.order("warm", "warm")).await.status,
@@ -246,7 +251,7 @@ async fn until_promised(site: &Site, to: SocketAddr, id: &str) -> bool {
             return answer.duplicate;
         }
         assert!(
-            answer.retry_after.is_some() && started.elapsed() < world::DEADLINE,
+            answer.retry_after.is_some() && started.elapsed() < LOAD_DEADLINE,
             "{answer:?}"
         );
         // Back off, as providers do.
@@ -266,11 +271,11 @@ async fn all_at_once(site: &Arc<Site>, to: SocketAddr, ids: &[String]) -> Vec<(S
 }
 
 async fn herd_after_an_outage(kind: Kind) {
-    // Use a separate emulator, because this load would make other tests' requests to the shared one time out.
-    static AWS: LazyLock<Aws> = LazyLock::new(|| Aws::start().expect("the emulator starts"));
-    let site = Arc::new(Site::at(kind, &AWS).await);
+    let site = Arc::new(Site::at(kind, &AWS).await.with_long_timeouts());
     let proxies = site.proxies().await;
-    let member = site.member(&proxies.paths(), "").await;
+    // On a busy machine, slow sends would otherwise cause 429 before the outage begins.
+    let directory = site.directory(&proxies.paths(), "[queue.pressure]\nslow_send = \"1m\"\n");
+    let member = site.member_in(directory, "").await;
     let ids = |what: &str| -> Vec<_> { (0..EVENTS).map(|n| format!("{what}-{n}")).collect() };
     let (settled, lapsed) = (ids("settled"), ids("lapsed"));
     all_at_once(&site, member.gateway.ingress, &settled).await;

@@ -88,7 +88,7 @@ async fn where_the_source_says_so_events_are_forwarded_without_the_claim_store_a
 /// Applies the fault plan to the queue during one delivery. Returns the state of the event's claim after the gateway
 /// has given up.
 async fn queue_is_broken(kind: Kind, plan: Plan) -> Option<String> {
-    let site = Site::new(kind).await;
+    let site = Site::new(kind).await.with_long_timeouts();
     let (member, proxies) = behind(&site, "").await;
     proxies.break_queue(plan.clone());
     let signed = site.letter("l-1", "c-1");
@@ -136,6 +136,7 @@ async fn queue_is_down(kind: Kind) {
 
 #[tokio::test]
 async fn without_the_queue_a_claim_is_given_up_only_where_nothing_can_have_been_sent() {
+    let _exclusive = super::HEAVY_LOAD.lock().await;
     every_kind(queue_is_down).join_all().await;
 }
 

@@ -141,6 +141,8 @@ pub struct Site {
     /// The emulator account id, which is also the access key.
     pub account: String,
     client: aws_sdk_sqs::Client,
+    /// The gateways' `FAILPOINT_TIMERS`.
+    timers: &'static str,
 }
 
 impl Site {
@@ -168,11 +170,20 @@ impl Site {
             aws: SocketAddr::from(([127, 0, 0, 1], aws.port())),
             account,
             client: aws_sdk_sqs::Client::new(&shared),
+            timers: "",
         };
         let directory = site.directory(&site.direct(), "");
         let made = site.run(directory.path(), &["dev", "create-tables"]).await;
         assert!(made.contains("dead-letter queue exist"), "{made}");
         site
+    }
+
+    /// Lengthens the gateways' timeouts, for a test that sends more than the emulator can answer in a second on a busy machine.
+    pub fn with_long_timeouts(self) -> Self {
+        Self {
+            timers: "claim-timeout=5000;enqueue-timeout=4000",
+            ..self
+        }
     }
 
     /// Returns the backends' direct addresses, without proxies.
@@ -218,7 +229,11 @@ impl Site {
         );
         let orders = world::orders(&self.tenant(), "orders", "SECRET");
         let orders = orders + "in_flight = \"take_over\"\n";
-        let letters = letters::source(&self.tenant());
+        let mut letters = letters::source(&self.tenant());
+        if !self.timers.is_empty() {
+            // Longer timeouts would change this default.
+            letters += "in_flight = \"wait\"\n";
+        }
         let config = world::head() + &backends + more + &orders + &letters;
         let directory = world::directory();
         world::configure(directory.path(), &config).expect("a configuration is written");
@@ -254,6 +269,7 @@ impl Site {
             ("AWS_SECRET_ACCESS_KEY", "secret".to_owned()),
             ("SECRET", SECRET.to_owned()),
             ("LETTERS", letters::secret()),
+            ("FAILPOINT_TIMERS", self.timers.to_owned()),
         ]
     }
 

@@ -68,7 +68,7 @@ async fn check_compares_the_queues_count_of_receives() {
         (Consumed::at_stand_in("").await, 3),
     ] {
         let site = Site::beside(consumed, Parking::TableWithoutBacklog).await;
-        create_table(&stand_in().endpoint(), &site.account).await;
+        create_table(&site.dynamodb, &site.account).await;
         let told = site.run("check", 0).await;
         let expected = format!(
             "worker.toml:2: warning: queue: a message becomes a dead letter after {count} receives"

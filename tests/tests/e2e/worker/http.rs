@@ -171,23 +171,20 @@ async fn the_age_of_a_failing_event_survives_a_crash_in_each_store() {
         site.destination.refuse(&format!("{SOURCE}a0"), 503);
         site.consumed.accept(&["a0"]).await;
         let worker = site.worker("").await;
-        // Attempts are 25 ms apart on average, and the age is stored after a hundredth of `max_age`.
-        until("the age is stored", async || {
-            site.log().matches("an attempt failed").count() >= 100
-        })
-        .await;
+        let failures = || site.log().matches("an attempt failed").count();
+        until("two attempts fail", async || failures() >= 2).await;
+        // The age is stored by the first failure after a hundredth of `max_age`, before the next attempt.
+        tokio::time::sleep(std::time::Duration::from_millis(1500)).await;
+        let earlier = failures();
+        until("the age is stored", async || failures() >= earlier + 3).await;
         worker.kill().await.unwrap();
-        let failed_before = site.log().matches("an attempt failed").count();
+        let failed_before = failures();
         site.configure("'2m'", "'1s'");
         let _worker = site.worker("").await;
         site.emptied().await;
         let shown = site.json("parked list").await.to_string();
         assert!(shown.contains("still failing after 1s"), "{shown}");
-        assert_eq!(
-            site.log().matches("an attempt failed").count(),
-            failed_before + 1,
-            "{parking:?}"
-        );
+        assert_eq!(failures(), failed_before + 1, "{parking:?}");
     }
 }
 

@@ -6,8 +6,8 @@ use std::path::Path;
 use std::process::Stdio;
 
 use hookgate_tests::provider::{Connection, Signed};
+use hookgate_tests::sign;
 use hookgate_tests::worker::Worker;
-use hookgate_tests::{gateway, sign};
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
 use tokio::time::timeout;
@@ -47,11 +47,8 @@ const LANGUAGES: [Language; 2] = [Language::JavaScript, Language::Python];
 impl Language {
     /// Returns a command that runs this language's application. `directory` receives the files that it needs.
     fn command(self, directory: &Path) -> Command {
-        let installed = gateway::plugins().with_file_name("applications");
-        assert!(
-            installed.join("node_modules").exists(),
-            "the applications' libraries are not installed: `make backends`"
-        );
+        let installed = hookgate_backends::installed("applications")
+            .expect("the applications' libraries are not installed: `make backends`");
         let (interpreter, script) = match self {
             Self::JavaScript => {
                 // Node searches for packages only in the directories that contain the script.

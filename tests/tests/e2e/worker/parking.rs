@@ -174,7 +174,7 @@ async fn events_are_held_while_the_parking_is_away_and_use_up_no_receives() {
     let _worker = site.worker("").await;
     site.logs("the parking store failed").await;
     site.consumed.accept(&["a2"]).await;
-    create_table(&stand_in().endpoint(), &site.account).await;
+    create_table(&site.dynamodb, &site.account).await;
     until("all have their effect", || site.is_consumed(3)).await;
     assert_eq!(site.effects_of("a"), numbered("a", 3));
 }

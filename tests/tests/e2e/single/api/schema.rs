@@ -8,12 +8,9 @@ const SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/management");
 
 /// Runs a script with the URL of the API's listener and `arguments`, and expects it to succeed.
 async fn run_script(site: &Site, gateway: &Gateway, script: &str, arguments: &[&str]) {
-    let installed = gateway::plugins().with_file_name("management");
+    let installed = hookgate_backends::installed("management")
+        .expect("the OpenAPI tools are not installed: `make backends`");
     let python = installed.join("venv/bin/python");
-    assert!(
-        python.exists(),
-        "the OpenAPI tools are not installed: `make backends`"
-    );
     let output = Command::new(python)
         .arg(Path::new(SCRIPTS).join(script))
         .arg(format!("http://{}", gateway.api.unwrap()))

@@ -73,10 +73,11 @@ async fn killed_five_times(history: &str) {
     let site = site_with(history, &application, EVENTS).await;
     site.run("history replay --all --rate 0 --new-key --detach", 0)
         .await;
+    let environment = [ENVIRONMENT[0], ("FAILPOINT_TIMERS", "replay-lease=6000")];
     for calls in [1, 1500, 4000, 6500, 9000] {
         // Without responses, the job cannot end before the kill.
         application.mock.fall_silent_after(Some(calls));
-        let gateway = site.serve().await;
+        let gateway = Gateway::start(site.path(), &environment).await.unwrap();
         world::until_within(Duration::from_mins(2), "the job advances", async || {
             application.mock.calls() > calls
         })
@@ -127,6 +128,10 @@ async fn two_workers_run_a_job_once_and_a_stopped_key_stays_stopped_after_a_hand
     sites[0]
         .run("history replay --all --rate 0 --detach", 0)
         .await;
+    world::until_zero("events to replay", async || {
+        (EVENTS - 2 * EVENTS / KEYS).saturating_sub(application.mock.calls())
+    })
+    .await;
     sites[0]
         .job_has(1, "/waiting_for", json!(["acme/app"]))
         .await;
