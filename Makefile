@@ -7,10 +7,15 @@ CARGO_FLAGS := $(if $(CI),--locked)
 CACHED := $(shell python3 -c 'import shutil; dict[str, int]' 2>/dev/null && echo scripts/build_cache.py)
 # The plugins whose published signatures the demo sends.
 DEMO := github hmac shopify slack standard-webhooks stripe
+# The demo's programs. Selecting all three packages gives the dependencies the same features as in the tests.
+PROGRAMS := -p hookgate -p hookgate-consumer -p hookgate-tests --bin hookgate --bin demo
+# The generator of the SDKs' bindings, which is a separate workspace.
+BINDINGS := --locked --manifest-path scripts/bindings/Cargo.toml --target-dir $(TARGET)
 # The benchmark of log libraries, which is a separate workspace.
 LOGS := --locked --manifest-path tests/bench/logs/Cargo.toml --target-dir $(TARGET)/bench/logs
 
-.PHONY: help setup backends build plugins languages demo console story shop test install-check chaos model fuzz bench bench-compare bench-logs lint lint-logs deny \
+.PHONY: help setup backends build plugins bindings languages demo console story shop test-programs test test-backends \
+	install-check chaos model fuzz bench bench-compare bench-logs lint lint-docs lint-bindings lint-workflows lint-logs deny \
 	semver infra-check infra-plans infra-docs infra-image infra-e2e package package-check package-machine clean clean-cache
 
 help: ## List the targets
@@ -23,23 +28,35 @@ backends: ## Install the servers that tests use: Redis, PostgreSQL, PgBouncer, D
 	@scripts/setup-backends.sh
 
 build: setup ## Build the gateway with its providers, the worker and the demo (development profile, shared with the tests)
-	@$(CACHED) scripts/timed.sh "gateway and worker" "6 to 14 minutes" cargo build $(CARGO_FLAGS) -p hookgate -p hookgate-consumer -p hookgate-tests --bins
+	@$(CACHED) scripts/timed.sh "gateway and worker" "6 to 14 minutes" cargo build $(CARGO_FLAGS) $(PROGRAMS) --bin hookgate-worker
 
 plugins: build ## Write the shipped plugins and presets as files into target/plugins
 	@rm -f $(TARGET)/plugins/*.wasm $(TARGET)/plugins/*.json
 	@$(HOOKGATE) plugin export --out $(TARGET)/plugins
 
+bindings: setup ## Regenerate the Rust bindings of the plugin SDKs from wit/
+	$(CACHED) cargo run $(BINDINGS)
+
 languages: plugins ## Build, test and measure the plugins in JavaScript and Python
 	@plugins/languages/build.sh
 
-demo: build ## Send real webhooks through Hookgate to an application, with two crashes and a poison event
+# Updating a development build is quicker than a new build. Without one, a reduced program is built into its own directory.
+demo: setup ## Send real webhooks through Hookgate to an application, with two crashes and a poison event
+ifneq ($(wildcard $(HOOKGATE)),)
+	@$(MAKE) --no-print-directory build --assume-old=setup
 	$(TARGET)/debug/demo $(DEMO)
+else
+	@HOOKGATE_DEMO_PLUGINS="$(DEMO)" CARGO_BUILD_BUILD_DIR="$(TARGET)" $(CACHED) scripts/timed.sh "the demo" "5 to 11 minutes" \
+		cargo build $(CARGO_FLAGS) $(PROGRAMS) --config scripts/demo.toml --target-dir $(TARGET)/demo
+	$(TARGET)/demo/debug/demo $(DEMO)
+endif
 
 console: build ## Serve the web console with sample tenants and live traffic, and print a sign-in link
 	@. scripts/install.sh && { command -v node >/dev/null || apt_install "which sends the sample traffic" nodejs; }
 	@node tests/console/run.mjs
 
 story: backends build ## Compare naive and correct handling of six webhook problems; UPDATE=1 writes docs/guides/story.md
+	@cargo build $(CARGO_FLAGS) $(PROGRAMS) --bin story
 	@$(TARGET)/debug/story $(if $(UPDATE),>$(TARGET)/story.md && cp $(TARGET)/story.md docs/guides/story.md)
 
 shop: setup backends ## Serve an example shop that shows your payment although its replica lags by 2 s: http://127.0.0.1:3000, or PORT
@@ -47,13 +64,17 @@ shop: setup backends ## Serve an example shop that shows your payment although i
 	@$(TARGET)/debug/examples/with-servers $(TARGET)/debug/examples/shop
 
 # A fixed seed gives the same cases on every run. `make model` and `make chaos` try new ones.
-test: export PROPTEST_RNG_SEED ?= 1
-test: backends plugins ## Run all everyday tests and print the slowest; FILTER=name runs those whose names contain it
-ifndef FILTER
-	@$(CACHED) scripts/timed.sh "the tests" "2 minutes" cargo test $(CARGO_FLAGS) --workspace --no-run
-	python3 -B -m unittest discover --start-directory scripts/tests
-endif
-	@$(CACHED) scripts/test.sh $(FILTER)
+test test-backends: export PROPTEST_RNG_SEED ?= 1
+
+test-programs: plugins ## Build the tests of all levels
+	@$(CACHED) scripts/timed.sh "the tests" "3 to 7 minutes" cargo test $(CARGO_FLAGS) --workspace --no-run
+	@cargo test $(CARGO_FLAGS) --manifest-path plugins/Cargo.toml --target-dir $(TARGET) --no-run --quiet
+
+test: test-programs ## Run the tests that need no server or browser; FILTER=name runs those whose names contain it
+	@scripts/test.sh test $(FILTER)
+
+test-backends: backends test-programs ## Run the tests that need Redis, PostgreSQL, AWS emulators, proxies or a browser; takes FILTER
+	@$(CACHED) scripts/test.sh test-backends $(FILTER)
 
 install-check: setup ## Install gateway and worker with `cargo install --git`, and send an event through both
 	@$(CACHED) scripts/check-install.sh
@@ -70,8 +91,11 @@ package-check: build ## Package the development build, check its contents, and s
 package-machine: package ## Install, upgrade and purge the packages in an empty Debian with systemd (needs root)
 	@infra/package/machine.sh $(TARGET)/package/*.deb $(TARGET)/package/*.tar.gz
 
-chaos: backends plugins ## Run the crash and fault tests for much longer: CHAOS_SEEDS=1000 CHAOS_REMOTE_SEEDS=60 CHAOS_ALIKE_SEEDS=2000 CHAOS_WORKER_SEEDS=10 CHAOS_SINGLE_SEEDS=30 CHAOS_PAYMENTS=10000 HERD_SECONDS=60 STOPPED_SECONDS=180 OUTAGE_SECONDS=60
+chaos: backends test-programs ## Run the long tests, then repeat the crash and fault tests: FILTER=name CHAOS_SEEDS=1000 CHAOS_REMOTE_SEEDS=60 CHAOS_ALIKE_SEEDS=2000 CHAOS_WORKER_SEEDS=10 CHAOS_SINGLE_SEEDS=30 CHAOS_PAYMENTS=10000 HERD_SECONDS=60 STOPPED_SECONDS=180 OUTAGE_SECONDS=60
+	@$(CACHED) scripts/test.sh chaos $(FILTER)
+ifndef FILTER
 	@CARGO_FLAGS="$(CARGO_FLAGS)" scripts/chaos.sh
+endif
 
 bench: backends plugins ## Measure throughput, latency and tenant isolation (release build; prints Markdown, writes JSON to target/bench)
 	cargo build $(CARGO_FLAGS) --release -p hookgate -p hookgate-consumer -p hookgate-bench --bins
@@ -123,7 +147,7 @@ model: setup backends ## Test the delivery protocol with many more random schedu
 fuzz: ## Fuzz every parser of untrusted input: FUZZ_SECONDS=60 for each target
 	@FUZZ_SECONDS=$(or $(FUZZ_SECONDS),60) tests/fuzz/run.sh
 
-lint: setup ## Check the format and lints of Rust and Python, the API documentation, and the number of dependencies
+lint: setup lint-docs lint-bindings ## Check the format and lints of Rust and Python, the API documentation, and the number of dependencies
 	cargo fmt --all --check
 	cargo fmt --all --check --manifest-path plugins/Cargo.toml
 	cargo fmt --all --check --manifest-path plugins/transforms/Cargo.toml
@@ -133,8 +157,7 @@ lint: setup ## Check the format and lints of Rust and Python, the API documentat
 	cargo clippy $(CARGO_FLAGS) -p hookgate-freshness --no-default-features $(if $(CI),-- -D warnings)
 	cargo clippy $(CARGO_FLAGS) --manifest-path plugins/Cargo.toml --target-dir $(TARGET) --all-targets $(if $(CI),-- -D warnings)
 	cargo clippy $(CARGO_FLAGS) --manifest-path plugins/transforms/Cargo.toml --target-dir $(TARGET) --all-targets $(if $(CI),-- -D warnings)
-	RUSTDOCFLAGS="-D warnings" $(CACHED) cargo doc $(CARGO_FLAGS) --workspace --no-deps --document-private-items --quiet
-	@scripts/check-shared-build.sh
+	@scripts/check-shared-build.sh $(PROGRAMS)
 	@scripts/check-dependency-count.sh
 	@scripts/check-setup-errors.sh
 	@for manifest in $$(grep -l '^test = false' plugins/*/Cargo.toml); do \
@@ -142,6 +165,17 @@ lint: setup ## Check the format and lints of Rust and Python, the API documentat
 	done
 	@infra/package/version.sh
 	@python3 infra/tests/names.py
+
+lint-docs: setup ## Check the API documentation
+	RUSTDOCFLAGS="-D warnings" $(CACHED) cargo doc $(CARGO_FLAGS) --workspace --no-deps --document-private-items --quiet
+
+lint-bindings: setup ## Check that the bindings of the plugin SDKs are up to date, and lint their generator
+	cargo fmt --check --manifest-path scripts/bindings/Cargo.toml
+	cargo clippy $(BINDINGS) $(if $(CI),-- -D warnings)
+	$(CACHED) cargo run $(BINDINGS) -- --check
+
+lint-workflows: ## Check the GitHub Actions workflows with actionlint
+	@scripts/lint-workflows.sh
 
 lint-logs: setup ## Check the format and lints of the code of bench-logs
 	cargo fmt --check --manifest-path tests/bench/logs/Cargo.toml
@@ -160,7 +194,7 @@ infra-check: ## Check infra/: format, validate, terraform test, policies, tables
 	@infra/tests/setup.sh
 	@infra/tests/check.sh
 
-infra-plans: backends ## Plan the examples and variations of them against an AWS emulator, also from the states of 0.1.0
+infra-plans: backends ## Plan the examples and variations of them against an AWS emulator, also from the states of earlier releases
 	@infra/tests/plans.sh
 
 infra-docs: ## Regenerate the tables of variables and outputs in infra/

@@ -6,9 +6,12 @@ use std::error::Error;
 use std::path::{Path, PathBuf};
 use std::{env, fs, io};
 
-use hookgate_plugin_build::{BuildError, TARGET, TOOLCHAIN};
+use hookgate_plugin_build::{BuildError, TARGET, TOOLCHAIN, build, build_packages};
 
 const PLUGINS: &str = "../plugins";
+
+/// The environment variable with which `make demo` names the only plugins to build. Transforms are then left out too.
+const DEMO_PLUGINS: &str = "HOOKGATE_DEMO_PLUGINS";
 
 fn main() {
     if let Err(error) = ship() {
@@ -37,13 +40,23 @@ fn ship() -> Result<(), Box<dyn Error>> {
     // `cargo check`, `build` and `test` each get a different `OUT_DIR`. A target directory outside them is shared, so
     // the plugins are compiled only once.
     let target = out.ancestors().nth(2).unwrap_or(&out).join("plugins");
-    let built = hookgate_plugin_build::build(&plugins, &shipped, Some(&target), |_| {})?;
-    hookgate_plugin_build::build(
-        &plugins.join("transforms"),
-        &out.join("transforms"),
-        Some(&target),
-        |_| {},
-    )?;
+    let demo_plugins = env::var(DEMO_PLUGINS).unwrap_or_default();
+    let packages: Vec<_> = demo_plugins
+        .split_whitespace()
+        .map(|name| format!("hookgate-{name}"))
+        .collect();
+    let built = build_packages(&plugins, &packages, &shipped, Some(&target), |_| {})?;
+    println!("cargo::rustc-check-cfg=cfg(without_transforms)");
+    if packages.is_empty() {
+        build(
+            &plugins.join("transforms"),
+            &out.join("transforms"),
+            Some(&target),
+            |_| {},
+        )?;
+    } else {
+        println!("cargo::rustc-cfg=without_transforms");
+    }
     let manifests = shipped.join("manifests");
     fs::create_dir(&manifests)?;
     for plugin in built {
@@ -63,6 +76,7 @@ fn ship() -> Result<(), Box<dyn Error>> {
 /// Makes cargo rerun this script when a plugin's source changes. Build output in the plugins directory is ignored.
 fn watch(plugins: &Path) -> io::Result<()> {
     println!("cargo::rerun-if-env-changed={TOOLCHAIN}");
+    println!("cargo::rerun-if-env-changed={DEMO_PLUGINS}");
     println!("cargo::rerun-if-changed=../wit");
     println!("cargo::rerun-if-changed=../crates/template");
     for entry in fs::read_dir(plugins)? {

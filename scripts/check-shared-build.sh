@@ -1,13 +1,14 @@
 #!/usr/bin/env bash
-# Checks that the demo and the tests share one build: every crate in the demo's build, including its dependencies, must
-# be in the tests' build with the same features. Otherwise `make test` after `make demo` would compile it again. Listing
-# the units of a build is an unstable cargo option, which RUSTC_BOOTSTRAP enables.
+# Checks that every dependency of the programs has the same features in the tests' build. Otherwise `make test` would
+# compile it again. Listing the units of a build is an unstable cargo option, which RUSTC_BOOTSTRAP enables.
+#
+#   check-shared-build.sh CARGO_OPTION...    the options select the programs
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 graph() { RUSTC_BOOTSTRAP=1 cargo "$@" --locked --unit-graph -Z unstable-options 2>/dev/null; }
 
-graph build -p hookgate -p hookgate-consumer -p hookgate-tests --bins >"${demo:=$(mktemp)}"
+graph build "$@" >"${demo:=$(mktemp)}"
 graph test --workspace --no-run >"${tests:=$(mktemp)}"
 trap 'rm -f "$demo" "$tests"' EXIT
 
@@ -37,7 +38,7 @@ demo, tests = units(sys.argv[1]), units(sys.argv[2])
 known = {digest for _, digest in tests}
 # The workspace crates may differ. Building the programs twice takes only seconds.
 other = [unit for unit, digest in demo if digest not in known and not unit["pkg_id"].startswith("path+")]
-print(f"the demo's build has {len(demo)} crates; the tests would recompile {len(other)} of them")
+print(f"the programs' build has {len(demo)} crates; the tests would recompile {len(other)} of them")
 if other:
     features = {}
     for unit, _ in tests:

@@ -1,13 +1,17 @@
-#!/bin/sh
-# Cargo's runner for scripts/test.sh: makes a test program print each test's duration.
-case $1 in
-*/deps/*)
-    # Stay silent if no test matches the filter.
-    listed=$("$@" --list) || exit
-    case $listed in *': test'*) ;; *) exit 0 ;; esac
-    # --report-time is unstable. Setting RUSTC_BOOTSTRAP to a crate name enables the option without enabling unstable
-    # features in any compiler that a test runs.
-    RUSTC_BOOTSTRAP=no_such_crate exec "$@" -Z unstable-options --report-time
-    ;;
-*) exec "$@" ;; # a documentation test
-esac
+#!/usr/bin/env bash
+# Cargo's runner for scripts/test.sh: runs the tests of one program that belong to TEST_LEVEL, and prints their durations.
+set -euo pipefail
+
+# A documentation test.
+[[ $1 == */deps/* ]] || exec "$@"
+
+[[ ${1##*/} != "${SKIPPED_PROGRAM:-}"-* ]] || exit 0
+
+selected=$("$@" --list | awk -f "${0%/*}/test-levels.awk" "${0%/*}/../tests/levels.txt" - | tee -a "$TEST_LIST" |
+    awk '$1 == ENVIRON["TEST_LEVEL"] { print $2 }')
+[ -n "$selected" ] || exit 0
+[[ " $* " == *" --exact "* ]] || set -- "$@" --exact
+# --report-time is unstable. Setting RUSTC_BOOTSTRAP to a crate name enables the option without enabling unstable
+# features in any compiler that a test runs.
+# shellcheck disable=SC2086
+RUSTC_BOOTSTRAP=no_such_crate exec "$@" -Z unstable-options --report-time $selected

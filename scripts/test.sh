@@ -1,34 +1,101 @@
 #!/usr/bin/env bash
-# Runs the Rust tests of both workspaces, then prints the ten slowest.
+# Runs the tests of one level (see tests/levels.txt). Then prints the ten slowest, and the levels that did not run.
 #
-#   test.sh [FILTER [OPTION...]]    with a filter: only the tests whose names contain it, and no documentation tests
+#   test.sh LEVEL [FILTER [OPTION...]]    with a filter: only the Rust tests whose names contain it, and no documentation tests
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
+export TEST_LEVEL=$1
+shift
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
-log=$(mktemp)
-trap 'rm -f "$log"' EXIT
-# Run two tests per core, because most tests spend much of their time waiting for servers and timers.
-export RUST_TEST_THREADS=${RUST_TEST_THREADS:-$((2 * $(getconf _NPROCESSORS_ONLN)))}
+export FAILPOINT_PLUGIN_CACHE=$target/tmp/compiled-plugins
+work=$(mktemp -d)
+# test-runner.sh appends the level of each test to this file.
+list=$work/list
+: >"$list"
+failed=0
 
-# Always the whole workspace: `-p` selects other features, and so compiles the dependencies again.
-run() { cargo test ${CI:+--locked} --workspace --no-fail-fast --config "target.'cfg(all())'.runner = ['$PWD/scripts/test-runner.sh']" "$@"; }
-if [ $# != 0 ]; then
-    # Some tests start the examples, which `--tests` does not build.
-    run --no-run --quiet
-    set -- --tests -- "$@"
-fi
-{
-    run "$@"
-    run --manifest-path plugins/Cargo.toml --target-dir "$target" "$@"
-} | tee "$log"
+fail() {
+    echo "error: $*" >&2
+    failed=1
+}
 
-if ! grep -q '^test result: ok\. [1-9]' "$log"; then
-    echo "no test ran: no name matches the filter, or the test is ignored (add --ignored)" >&2
-    exit 1
+# Prints the ids of the processes that the tests started, which inherit TEST_LIST.
+test_processes() { grep -lsxzF "TEST_LIST=$list" /proc/[0-9]*/environ | cut -d/ -f3 || true; }
+
+# Gives the servers' supervisors time to stop them, and kills what is left.
+stop_processes() {
+    local deadline=$((SECONDS + 10)) pid
+    while [ -n "$(test_processes)" ] && [ $SECONDS -lt $deadline ]; do sleep 0.1; done
+    for pid in $(test_processes); do
+        fail "a process outlived the tests, and is killed: $(tr '\0' ' ' <"/proc/$pid/cmdline")"
+        kill -KILL "$pid" || true
+    done
+}
+trap 'test_processes | xargs -r kill 2>/dev/null || true; stop_processes; rm -rf "$work"' EXIT
+
+# Makes a test fail if it uses a tool that a new user may not have. tests/backends does the same for servers.
+hide_tools() {
+    mkdir "$work/bin"
+    for tool in curl node openssl python3; do
+        printf '#!/bin/sh\necho "make test must work without %s: see tests/levels.txt" >&2\nexit 127\n' $tool >"$work/bin/$tool"
+    done
+    chmod +x "$work"/bin/*
+    PATH=$work/bin:$PATH
+}
+
+# Compiles each plugin once. Otherwise several tests would do so at the same time, some of them at a low priority.
+fill_plugin_cache() {
+    echo "compiling the plugins that are not yet in $FAILPOINT_PLUGIN_CACHE"
+    printf '%s\0' "$target"/plugins/*.wasm | xargs -0 -n 1 -P "$(nproc)" "$target/debug/hookgate" plugin inspect >/dev/null
+}
+
+# run THREADS_PER_CORE CARGO_OPTION...
+run() {
+    # Always the whole workspace: `-p` selects other features, and so compiles the dependencies again. grep passes on whole
+    # lines, so that those of concurrent programs are not mixed.
+    TEST_LIST=$list RUST_TEST_THREADS=${RUST_TEST_THREADS:-$(($1 * $(nproc)))} cargo test ${CI:+--locked} --workspace \
+        --no-fail-fast --config "target.'cfg(all())'.runner = ['$PWD/scripts/test-runner.sh']" "${@:2}" |
+        { grep --text --line-buffered '' || true; } | tee -a "$work/log"
+}
+
+report() {
+    echo "The slowest tests:"
+    sed -n 's/^test \([^ ]*\) .*<\([0-9.]*\)s>$/\2 \1/p' "$work/log" | LC_ALL=C sort -rn |
+        LC_ALL=C awk '{ printf "%7.1f s  %s\n", $1, $2 }' | tee -a "${TEST_DURATIONS:-/dev/null}" | sed -n 1,10p
+    sed -n 's/^test \(.*\) \.\.\. FAILED.*/FAILED: \1/p' "$work/log"
+    awk '/^test result: / { passed += $4; failed += $6; ignored += $8 }
+        END { printf "%d passed, %d failed, %d skipped\n", passed, failed, ignored }' "$work/log"
+    while read -r level description; do
+        [ "$level" = "$TEST_LEVEL" ] || echo "Not run: make $level ($(grep -c "^$level " "$list") $description)"
+    done <<'LEVELS'
+test tests that need no server
+test-backends tests with Redis, PostgreSQL, AWS emulators, proxies or a browser
+chaos long tests, and repeated runs of others
+LEVELS
+}
+
+[ "$TEST_LEVEL" != test ] || hide_tools
+[ $# != 0 ] || fill_plugin_cache
+targets=(--tests)
+[ "$TEST_LEVEL $#" != "test 0" ] || targets=()
+
+# The end-to-end tests often wait for other processes and timers, so they run beside the others.
+run 2 --test e2e -- "$@" &
+SKIPPED_PROGRAM=e2e run 1 "${targets[@]}" -- "$@" || failed=1
+run 1 --manifest-path plugins/Cargo.toml --target-dir "$target" "${targets[@]}" -- "$@" || failed=1
+if [ "$TEST_LEVEL $#" = "test-backends 0" ]; then
+    python3 -B -m unittest discover --start-directory scripts/tests || failed=1
 fi
-echo "The slowest tests:"
-sed -n 's/^test \([^ ]*\) .*<\([0-9.]*\)s>$/\2 \1/p' "$log" | LC_ALL=C sort -rn |
-    LC_ALL=C awk 'NR <= 10 { printf "%7.1f s  %s\n", $1, $2 }'
-awk '/^test result: / { passed += $4; failed += $6; ignored += $8 }
-    END { printf "%d passed, %d failed, %d skipped\n", passed, failed, ignored }' "$log"
+wait $! || failed=1
+stop_processes
+
+if [ $failed = 0 ] && ! grep -q '^test result: ok\. [1-9]' "$work/log"; then
+    fail "no test ran: no name in this level matches the filter, or the test is ignored (add --ignored)"
+elif [ $failed = 0 ] && [ $# = 0 ]; then
+    for line in $(awk 'NR == FNR { used[$3]; next } $1 ~ /^[a-z]/ && !(FNR in used) { print FNR }' "$list" tests/levels.txt); do
+        fail "tests/levels.txt:$line applies to no test; was one renamed?"
+    done
+fi
+report
+exit $failed

@@ -1,0 +1,62 @@
+"""scripts/test.sh runs each test in exactly one level, and reports what would otherwise go unnoticed."""
+
+import re
+import tempfile
+import unittest
+from pathlib import Path
+
+from checkout import Checkout
+
+MANIFEST = '[workspace]\n[package]\nname = "{}"\nedition = "2024"\n'
+UNIT_TESTS = "#[test] fn plain() {} mod redis { #[test] fn short() {} #[test] fn long() {} #[test] fn url() {} }"
+LEVELS = "[test-backends]\r\nsample redis::\r\n[test]\r\nsample redis::url\r\n[chaos]\r\nsample .*s::long\r\n"
+
+
+class Levels(unittest.TestCase):
+    def setUp(self):
+        top = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        files = {
+            "Cargo.toml": MANIFEST.format("sample"),
+            "src/lib.rs": UNIT_TESTS,
+            "tests/e2e.rs": "#[test] fn whole() {}",
+            "tests/levels.txt": LEVELS,
+            "plugins/Cargo.toml": MANIFEST.format("plugin"),
+            "plugins/src/lib.rs": "#[test] fn sdk() {}",
+            "target/debug/hookgate": "#!/bin/sh\n",
+        }
+        self.checkout = Checkout(top / "checkout", top / "cache", files)
+        (self.checkout.root / "target/debug/hookgate").chmod(0o755)
+
+    def passed(self, *arguments, status=0):
+        """Returns the names of the tests that passed."""
+        command = ["env", "-u", "CI", "-u", "TEST_DURATIONS", "scripts/test.sh", *arguments]
+        self.printed = self.checkout.run(*command, status=status)
+        return sorted(re.findall(r"test (\S+) \.\.\. ok", self.printed))
+
+    def write_test_that_runs(self, script):
+        command = f'std::process::Command::new("sh").args(["-c", "{script}"])'
+        self.checkout.write("tests/e2e.rs", f"#[test] fn whole() {{ assert!({command}.status().unwrap().success()) }}")
+
+    def test_each_test_runs_in_one_level_and_the_others_are_named(self):
+        self.assertEqual(self.passed("test"), ["plain", "redis::url", "sdk", "whole"])
+        self.assertRegex(self.printed, r"Not run: make test-backends \(1 .*\nNot run: make chaos \(1 .*\n$")
+        self.assertEqual(self.passed("test-backends", ""), ["redis::short"])
+        self.assertEqual(self.passed("chaos"), ["redis::long"])
+        self.assertEqual(self.passed("test", "redis"), ["redis::url"])
+        self.assertEqual(self.passed("test", "short", status=1), [])
+
+    def test_mistakes_in_the_list_fail_the_run(self):
+        for line, message in [("sample renamed", "applies to no test"), ("[backends]", "unknown level")]:
+            self.checkout.write("tests/levels.txt", LEVELS + line)
+            self.passed("chaos", status=1)
+            self.assertRegex(self.printed, f"levels.txt:7:? {message}")
+
+    def test_the_first_level_cannot_use_a_tool_that_the_build_does_not_need(self):
+        self.write_test_that_runs("python3 --version")
+        self.passed("test", status=1)
+        self.assertIn("FAILED: whole", self.printed)
+
+    def test_a_process_that_outlives_the_tests_fails_the_run(self):
+        self.write_test_that_runs("sleep 600 >/dev/null 2>&1 &")
+        self.assertIn("whole", self.passed("test", status=1))
+        self.assertEqual(self.printed.count("a process outlived the tests, and is killed: sleep 600"), 1)
