@@ -53,8 +53,16 @@ def read_group(name: str) -> Inputs:
     return inputs
 
 
+def recipe(step: str) -> str:
+    """Returns the step's commands in the Makefile, without those that build the programs."""
+    command = ["make", "--dry-run", "--no-print-directory", "--assume-old=build", "--assume-old=plugins", step]
+    return subprocess.check_output(command, cwd=ROOT, text=True)
+
+
 def read_inputs(step: str) -> Inputs:
-    return {name: digest for group in ["common", *table()["steps"][step]] for name, digest in read_group(group).items()}
+    groups = ["common", *table()["steps"][step]]
+    inputs = {name: digest for group in groups for name, digest in read_group(group).items()}
+    return inputs | {f"`make {step}`": recipe(step)}
 
 
 def record_file(step: str) -> Path:

@@ -18,8 +18,8 @@ from step_inputs import read_inputs
 
 CI = SCRIPTS.parent / ".ci"
 SLOW_STEPS = set(tomllib.loads((CI / "inputs.toml").read_text())["steps"])
-ALWAYS = {"setup", "backends", "lint", "plugins", "test", "demo"}
-TARGETS = " ".join(ALWAYS | SLOW_STEPS | {"clean"})
+ALWAYS = {"setup", "backends", "lint", "plugins", "test-programs", "test", "test-backends", "demo"}
+TARGETS = " ".join(ALWAYS | SLOW_STEPS | {"clean", "chaos"})
 MAKEFILE = f"""
 .PHONY: {TARGETS}
 {TARGETS}:
@@ -29,7 +29,7 @@ clean-cache:
 """
 INPUTS = "".join(f"steps.{step} = {['terraform'] if step == 'infra-check' else []}\n" for step in SLOW_STEPS)
 INPUTS += """
-groups.common.paths = ["Makefile"]
+groups.common.paths = ["common"]
 groups.terraform = { paths = ["infra"], except = ["*.md"], versions = ["cat tool-version"] }
 """
 
@@ -42,7 +42,7 @@ class Skipping(unittest.TestCase):
 
     def clone(self, name):
         files = {".ci/inputs.toml": INPUTS, "Makefile": MAKEFILE, "infra/a.tf": "a", "infra/b.tf": "b", "tool-version": "1"}
-        checkout = Checkout(self.top / name, self.top / "cache", files)
+        checkout = Checkout(self.top / name, self.top / "cache", files | {"common": ""})
         shutil.copy(CI / "run", checkout.root / ".ci")
         checkout.run("sh", "-c", "git init --quiet && git add .")
         return checkout
@@ -64,7 +64,7 @@ class Skipping(unittest.TestCase):
         self.assertEqual((set(ran), ran[-1]), (ALWAYS, "demo"))
         for step in SLOW_STEPS:
             self.assertRegex(self.printed, rf"{step} +skipped: its \d+ inputs are unchanged since it passed at ")
-        self.assertEqual(set(self.ci("full")), ALWAYS | SLOW_STEPS | {"clean"})
+        self.assertEqual(set(self.ci("full")), ALWAYS | SLOW_STEPS | {"clean", "chaos"})
         self.assertIn("skipped: ", self.check())
 
     def test_every_kind_of_change_is_found_and_named(self):
@@ -82,7 +82,7 @@ class Skipping(unittest.TestCase):
 
     def test_a_failure_in_the_foreground_or_background_fails_the_run_and_is_not_recorded(self):
         for step in ["infra-check", "deny"]:
-            self.checkout.write("Makefile", f"{MAKEFILE}# {step}\n")
+            self.checkout.write("common", step)
             self.checkout.run("rm", "-rf", "hooks")
             self.checkout.write(f"hooks/{step}", "exit 3")
             for _ in range(2):
@@ -97,11 +97,23 @@ class Skipping(unittest.TestCase):
         self.assertIn("running: ", self.check())
 
     def test_a_pass_is_not_recorded_for_an_edit_that_came_after_the_build(self):
-        self.checkout.write("Makefile", f"{MAKEFILE}# changed\n")
-        self.checkout.write("hooks/languages", "echo '# edited' >>Makefile")
+        self.checkout.write("common", "changed")
+        self.checkout.write("hooks/languages", "echo edited >>common")
         self.assertIn("story", self.ci())
         self.checkout.run("rm", "-r", "hooks")
         self.assertIn("story", self.ci())
+
+    def test_an_edit_of_the_makefile_runs_only_the_steps_whose_commands_changed(self):
+        self.checkout.write("Makefile", f"{MAKEFILE}story: more\nmore:\n\t@true\n")
+        self.assertEqual(set(self.ci()), ALWAYS | {"story"})
+
+    def test_the_summary_has_the_budgets_and_the_ten_slowest_tests_of_all_levels(self):
+        for level, first in [("test", 1), ("test-backends", 2)]:
+            self.checkout.write(f"hooks/{level}", f'seq -f "%g s  name" {first} 2 12 >>"$TEST_DURATIONS"')
+        self.ci()
+        self.assertEqual(re.findall(r"(\d+) s  name", self.printed), [str(n) for n in range(12, 2, -1)])
+        for name, budget in [("test", 5), ("test-backends", 10), ("passed in", 25)]:
+            self.assertRegex(self.printed, rf"{name} +\d+ min \d+ s \(budget: {budget} min\)")
 
     def test_a_damaged_record_counts_as_none(self):
         (self.top / "cache/hookgate-build/passed/infra-check.json").write_text('{"passed_at')
@@ -120,16 +132,21 @@ class InputsOfThisProject(unittest.TestCase):
         self.enterContext(mock.patch.dict(os.environ, git))
         subprocess.run(["git", "init", "--quiet"], check=True)
         inputs = {step: read_inputs(step) for step in SLOW_STEPS}
-        programs = {"infra-e2e", "infra-image", "install-check", "package-check", "story"}
+        packaging = {"infra-image", "package-check"}
         for file, expected in {
-            "Cargo.lock": SLOW_STEPS - {"infra-check", "infra-plans", "lint-logs"},
-            "consumer/src/lib.rs": programs | {"semver"},
+            ".github/workflows/ci.yml": {"lint-workflows"},
+            "Cargo.lock": packaging | {"deny", "install-check", "languages", "lint-docs", "semver"},
+            "Makefile": set(),
+            "consumer/src/engine.rs": {"semver"},
+            "consumer/src/lib.rs": {"lint-docs", "semver"},
             "docs/operations/runbook.md": {"infra-e2e"},
-            "gateway/src/embedded/storage/log.rs": programs | {"lint-logs"},
-            "gateway/src/lib.rs": programs,
+            "docs/reference/worker.md": packaging | {"infra-e2e", "story"},
+            "gateway/build.rs": {"install-check"},
+            "gateway/src/embedded/storage/log.rs": {"lint-logs"},
+            "gateway/src/lib.rs": {"lint-docs"},
             "infra/modules/queue/main.tf": {"infra-check", "infra-e2e", "infra-plans"},
-            "plugins/github/manifest.json": programs,
+            "plugins/github/manifest.json": set(),
             "tests/tests/e2e/main.rs": set(),
-            "wit/provider.wit": programs | {"languages"},
+            "wit/provider.wit": {"languages", "lint-bindings"},
         }.items():
             self.assertEqual({step for step in SLOW_STEPS if file in inputs[step]}, expected, file)
