@@ -15,7 +15,7 @@ use super::*;
 
 const ANN: &str = "/customers/ann";
 
-/// A running shop. Dropping it interrupts the shop and every process that it started.
+/// A running shop. Dropping it stops the shop and every process that it started.
 struct Shop {
     child: Child,
     address: SocketAddr,
@@ -137,7 +137,8 @@ impl Drop for Shop {
             .id()
             .and_then(|id| Pid::from_raw(id.cast_signed()))
         {
-            let _ = kill_process_group(group, Signal::INT);
+            // Not SIGINT, which the shop ignores if a script has started the tests in the background.
+            let _ = kill_process_group(group, Signal::TERM);
         }
     }
 }
