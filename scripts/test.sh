@@ -77,13 +77,19 @@ LEVELS
 
 [ "$TEST_LEVEL" != test ] || hide_tools
 [ $# != 0 ] || fill_plugin_cache
-targets=(--tests)
-[ "$TEST_LEVEL $#" != "test 0" ] || targets=()
 
 # The end-to-end tests often wait for other processes and timers, so they run beside the others.
-run 2 --test e2e -- "$@" &
-SKIPPED_PROGRAM=e2e run 1 "${targets[@]}" -- "$@" || failed=1
-run 1 --manifest-path plugins/Cargo.toml --target-dir "$target" "${targets[@]}" -- "$@" || failed=1
+(
+    plugins=(--manifest-path plugins/Cargo.toml --target-dir "$target")
+    run 2 --test e2e -- "$@" || failed=1
+    run 1 "${plugins[@]}" --tests -- "$@" || failed=1
+    if [ "$TEST_LEVEL $#" = "test 0" ]; then
+        run 1 --doc || failed=1
+        run 1 "${plugins[@]}" --doc || failed=1
+    fi
+    exit $failed
+) &
+SKIPPED_PROGRAM=e2e run 1 --tests -- "$@" || failed=1
 if [ "$TEST_LEVEL $#" = "test-backends 0" ]; then
     python3 -B -m unittest discover --start-directory scripts/tests || failed=1
 fi
