@@ -12,6 +12,8 @@ use serde::{Deserialize, Serialize};
     unsafe_code,
     unreachable_pub,
     clippy::all,
+    clippy::allow_attributes_without_reason,
+    clippy::panic,
     clippy::pedantic,
     clippy::unwrap_used,
     reason = "generated code"
