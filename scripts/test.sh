@@ -82,10 +82,11 @@ LEVELS
 (
     plugins=(--manifest-path plugins/Cargo.toml --target-dir "$target")
     run 2 --test e2e -- "$@" || failed=1
-    run 1 "${plugins[@]}" --tests -- "$@" || failed=1
     if [ "$TEST_LEVEL $#" = "test 0" ]; then
         run 1 --doc || failed=1
-        run 1 "${plugins[@]}" --doc || failed=1
+        run 1 "${plugins[@]}" || failed=1
+    else
+        run 1 "${plugins[@]}" --tests -- "$@" || failed=1
     fi
     exit $failed
 ) &
