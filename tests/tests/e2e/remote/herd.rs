@@ -36,7 +36,8 @@ const LOAD_DEADLINE: Duration = Duration::from_mins(5);
 /// A separate emulator, because this load would make other tests' requests to the shared one time out.
 static AWS: LazyLock<Aws> = LazyLock::new(|| Aws::start().expect("the emulator starts"));
 
-const PRESSURE: &str = "\n[queue.pressure]\nhigh_water = 300\nlow_water = 200\npoll = \"100ms\"\n";
+/// A depth reading is ignored after six polls, and an overloaded gateway on a busy machine takes seconds to get the next one.
+const PRESSURE: &str = "\n[queue.pressure]\nhigh_water = 300\nlow_water = 200\npoll = \"2s\"\n";
 
 /// The number of responses for each status code.
 type Told = BTreeMap<u16, usize>;
