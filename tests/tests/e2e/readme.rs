@@ -14,17 +14,17 @@ use crate::world::{self, blocks, port, until};
 
 const README: &str = include_str!("../../../README.md");
 const GETTING_STARTED: &str = include_str!("../../../docs/guides/getting-started.md");
-const DELIVERING: &str = include_str!("../../../docs/guides/delivering.md");
-const SINGLE_PROGRAM: &str = include_str!("../../../docs/guides/single-program.md");
+const MANAGEMENT_API: &str = include_str!("../../../docs/guides/management-api.md");
+const UPGRADING: &str = include_str!("../../../docs/operations/upgrading.md");
 const MAKEFILE: &str = include_str!("../../../Makefile");
 
 /// The pages in which every TOML block is a complete configuration.
 const CONFIGURED: [&str; 5] = [
     README,
     GETTING_STARTED,
-    DELIVERING,
-    include_str!("../../../docs/guides/providers.md"),
-    include_str!("../../../docs/guides/multiple-gateways.md"),
+    include_str!("../../../docs/guides/destinations.md"),
+    include_str!("../../../docs/guides/sources.md"),
+    include_str!("../../../docs/operations/several-machines.md"),
 ];
 
 /// The commands that lead from an empty directory to an event in the application.
@@ -265,7 +265,7 @@ async fn the_first_steps_bring_a_rejected_event_to_the_application_after_its_rep
 
 #[tokio::test]
 async fn the_separate_worker_brings_a_rejected_event_to_the_application_after_its_repair() {
-    let text = section(DELIVERING, "The separate worker program");
+    let text = section(UPGRADING, "The separate worker program");
     park_and_replay(&commands(text), "acme/github").await;
 }
 
@@ -290,7 +290,8 @@ async fn events_that_the_separate_worker_parked_are_replayed_in_order_after_the_
     shell.emptied().await;
     shell.stop().await;
 
-    let copied = SINGLE_PROGRAM
+    let guide = section(UPGRADING, "Moving to the single program");
+    let copied = guide
         .lines()
         .find(|line| line.ends_with("| Copy unchanged |"))
         .expect("the sections to copy");
@@ -298,14 +299,14 @@ async fn events_that_the_separate_worker_parked_are_replayed_in_order_after_the_
         let name = header.trim_matches(['[', ']']).split('.').next();
         copied.contains(&format!("[{}]", name.unwrap_or_default()))
     });
-    assert!(SINGLE_PROGRAM.contains("remove `[queue.listen]`"));
+    assert!(guide.contains("remove `[queue.listen]`"));
     let of_gateway = tables(&before, |header| header != "[queue.listen]");
     shell.write("hookgate.toml", &(of_gateway + &of_worker));
     for file in ["worker.toml", "worker.key"] {
         std::fs::remove_file(shell.directory.path().join(file)).expect("a file");
     }
 
-    let printed = shell.follow(&commands(SINGLE_PROGRAM)).await;
+    let printed = shell.follow(&commands(guide)).await;
     assert!(printed.contains("acme.orders.ann"), "{printed}");
     assert!(printed.ends_with("1 of 1 key unparked\n"), "{printed}");
     let expected = ids.map(|id| format!("/acme/orders {id}"));
@@ -318,13 +319,10 @@ async fn the_onboarding_guide_brings_an_event_of_a_new_tenant_to_the_application
     let mut shell = Shell::new().await;
     shell.follow(&QUICK_START[..2]).await;
     let gateway = shell.gateway.as_ref().expect("a gateway");
-    let script = blocks(
-        include_str!("../../../docs/guides/onboard-a-tenant.md"),
-        "sh",
-    )
-    .concat()
-    .replace("127.0.0.1:8080", &gateway.ingress.to_string())
-    .replace("127.0.0.1:8082", &gateway.api.expect("the API").to_string());
+    let script = blocks(section(MANAGEMENT_API, "Onboard a tenant"), "sh")
+        .concat()
+        .replace("127.0.0.1:8080", &gateway.ingress.to_string())
+        .replace("127.0.0.1:8082", &gateway.api.expect("the API").to_string());
     shell.write("onboard.sh", &shell.with_application(&script));
     let output = shell
         .command("bash -eu onboard.sh")
@@ -337,10 +335,7 @@ async fn the_onboarding_guide_brings_an_event_of_a_new_tenant_to_the_application
     shell.assert_one_event_from("globex/github");
 
     let function = script.lines().next().expect("the function `api`");
-    let operations = blocks(
-        include_str!("../../../docs/guides/tenant-operations.md"),
-        "sh",
-    );
+    let operations = blocks(section(MANAGEMENT_API, "Operate a tenant"), "sh");
     shell.write(
         "operate.sh",
         &format!("{function}\n{}", operations.concat()),

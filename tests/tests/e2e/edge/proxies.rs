@@ -2,7 +2,7 @@
 
 use super::*;
 
-const GUIDE: &str = include_str!("../../../../docs/guides/proxies.md");
+const GUIDE: &str = include_str!("../../../../docs/guides/network.md");
 
 /// Runs nginx as one process that writes only to its own directory.
 const NGINX: &str = "daemon off; master_process off; pid nginx.pid; events {}

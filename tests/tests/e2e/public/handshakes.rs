@@ -243,7 +243,7 @@ async fn a_challenge_is_logged_only_where_it_is_entered_by_hand() {
 
 #[tokio::test]
 async fn the_manuals_examples_do_what_it_says_and_lose_no_event() {
-    let lines = include_str!("../../../../docs/guides/handshakes.md").lines();
+    let lines = include_str!("../../../../docs/guides/sources.md").lines();
     let rows: Vec<[&str; 4]> = lines
         .filter(|line| line.contains(" | `20"))
         .map(|line| {
