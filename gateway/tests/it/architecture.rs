@@ -241,7 +241,7 @@ fn every_released_log_target_still_exists() {
 
 #[test]
 fn the_service_and_the_pipeline_log_only_with_documented_targets() {
-    let manual = include_str!("../../../docs/operations/logging.md");
+    let manual = include_str!("../../../docs/operations/monitoring.md");
     let mut documented = 0;
     for module in modules(&crates()["hookgate"]) {
         if module.path.starts_with("service") || module.path.starts_with("pipeline") {
