@@ -1,5 +1,5 @@
 //! Benchmarks ten concurrent writers of one row through the real worker. Compares the optimistic function from
-//! `docs/guides/guards.md` with a version that uses `FOR UPDATE`.
+//! `docs/guides/postgres.md` with a version that uses `FOR UPDATE`.
 
 #![allow(
     clippy::print_stdout,
@@ -16,7 +16,7 @@ use tokio::time::{sleep, timeout};
 use crate::queue::{Queue, Result};
 use crate::worker::Worker;
 
-const PAGE: &str = include_str!("../../../docs/guides/guards.md");
+const PAGE: &str = include_str!("../../../docs/guides/postgres.md");
 const TURN: u32 = 3_000;
 const TURNS: u32 = 5;
 

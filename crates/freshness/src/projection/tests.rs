@@ -275,7 +275,7 @@ async fn projections_share_their_metrics_by_name_and_take_gauges_and_polls_with_
         (count("TYPE hookgate_projection_late "), count("_late{")),
         (1, 2)
     );
-    let manual = include_str!("../../../../docs/guides/freshness.md");
+    let manual = include_str!("../../README.md");
     for series in scrape(&metrics)
         .lines()
         .filter(|line| !line.starts_with('#'))

@@ -12,7 +12,7 @@ use crate::payloads::events::status;
 use crate::remote::site::stand_in;
 use crate::worker::create_table;
 
-const GUIDE: &str = include_str!("../../../../docs/guides/notifications.md");
+const GUIDE: &str = include_str!("../../../../docs/guides/failures.md");
 const SUBSCRIBE: &str = "type = 'hookgate.*'";
 const IMPATIENT: &str = "notify_after = '1s'\nbreaker_failures = 2\nbreaker_rest = '300ms'";
 

@@ -4,7 +4,7 @@ use std::sync::atomic::AtomicBool;
 
 use super::*;
 
-const GUIDE: &str = include_str!("../../../../docs/guides/refetch.md");
+const GUIDE: &str = include_str!("../../../../docs/guides/filters.md");
 
 /// Returns a site whose destination `app` fetches `/ID` from `api`.
 async fn fetching_from(api: &MockServer, more: &str) -> Site {
@@ -23,7 +23,7 @@ async fn the_guide_replaces_a_thin_event_of_stripe_with_the_full_event() {
         .await
         .unwrap();
     let config = redirected(
-        blocks(GUIDE, "toml")[0],
+        blocks(GUIDE, "toml")[3],
         "https://app.example.com/stripe",
         "app",
     );
@@ -36,7 +36,7 @@ async fn the_guide_replaces_a_thin_event_of_stripe_with_the_full_event() {
     let gateway = Box::pin(Gateway::spawn(command, site.path()))
         .await
         .unwrap();
-    let thin = blocks(GUIDE, "json")[0];
+    let thin = blocks(GUIDE, "json")[2];
     accept(
         &gateway,
         &sign::stripe("acme/stripe", SECRET, sign::now(), thin),

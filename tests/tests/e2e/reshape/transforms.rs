@@ -2,12 +2,12 @@
 
 use super::*;
 
-const GUIDE: &str = include_str!("../../../../docs/guides/transforms.md");
+const GUIDE: &str = include_str!("../../../../docs/guides/filters.md");
 
 #[tokio::test]
 async fn redact_replaces_the_guides_fields_and_parks_a_body_that_it_cannot_read() {
     let config = redirected(
-        blocks(GUIDE, "toml")[0],
+        blocks(GUIDE, "toml")[1],
         "https://analytics.example.com/events",
         "app",
     );
@@ -33,7 +33,7 @@ async fn redact_replaces_the_guides_fields_and_parks_a_body_that_it_cannot_read(
     parked(&site, "a2", "the transform failed:").await;
     assert_eq!(requests(&site, "app").len(), 1);
 
-    fs::write(site.path().join("example.json"), blocks(GUIDE, "json")[0]).unwrap();
+    fs::write(site.path().join("example.json"), blocks(GUIDE, "json")[1]).unwrap();
     site.run("plugin test redact --examples example.json").await;
 }
 
@@ -54,7 +54,7 @@ async fn split_resumes_at_the_failed_item_after_a_retry_a_kill_and_parking() {
     });
     let server = server.await.unwrap();
     let config = redirected(
-        blocks(GUIDE, "toml")[1],
+        blocks(GUIDE, "toml")[2],
         "https://app.example.com/events",
         "app",
     );

@@ -210,7 +210,7 @@ async fn the_cookie_alone_is_enough_a_bad_one_is_no_error_and_without_servers_th
         );
     }
     let metrics = String::from_utf8(shop.ask("GET", "/metrics", &[], "").await.body).unwrap();
-    let page = include_str!("../../../../docs/guides/freshness.md");
+    let page = include_str!("../../../../crates/freshness/README.md");
     let names: Vec<_> = metrics
         .lines()
         .filter_map(|line| line.strip_prefix("hookgate_freshness_")?.split('{').next())

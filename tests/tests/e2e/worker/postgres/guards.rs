@@ -1,9 +1,7 @@
-//! Tests the techniques from `docs/guides/guards.md`: the provider's sequence number, a version column, and a heavily
+//! Tests the techniques from `docs/guides/postgres.md`: the provider's sequence number, a version column, and a heavily
 //! contended row.
 
 use super::*;
-
-const PAGE: &str = include_str!("../../../../../docs/guides/guards.md");
 
 /// A query for the sequence numbers of key `a` that were applied, in the order of application.
 const APPLIED: &str = "SELECT string_agg(context->>'sequence', ' ' ORDER BY position) FROM hookgate.webhook_events WHERE subject = 'a'";
@@ -19,7 +17,7 @@ impl Shop {
             "options.sequence = 'json:/amount'\noptions.id",
         );
         let shop = Self::at(Postgres::shared(), consumed.restart().await).await;
-        let guard = world::blocks(PAGE, "toml")[0];
+        let guard = world::blocks(PAGE, "toml")[1];
         shop.configure("\"credit\"", &format!("'credit'\ninbox = true\n{guard}"));
         shop
     }
@@ -30,10 +28,10 @@ impl Shop {
         }
     }
 
-    /// Creates a shop that calls `function`, which the guide's SQL block with index `block` defines.
-    async fn calling(function: &str, block: usize) -> Self {
+    /// Creates a shop that calls `function`, which the guide's SQL block that starts with `beginning` defines.
+    async fn calling(function: &str, beginning: &str) -> Self {
         let shop = Self::new().await;
-        shop.sql.ask(world::blocks(PAGE, "sql")[block]).await;
+        shop.sql.ask(documented(beginning)).await;
         shop.configure("credit", function);
         shop
     }
@@ -91,7 +89,7 @@ async fn a_gap_and_a_sequence_that_was_had_stay_parked_until_the_operator_decide
         "{shown}"
     );
     assert_eq!(shop.sql.ask(APPLIED).await, "1");
-    shop.sql.ask(world::blocks(PAGE, "sql")[0]).await;
+    shop.sql.ask(documented("INSERT INTO")).await;
     said(shop.path(), "replay --all", 0).await;
     assert_eq!(shop.sql.ask(APPLIED).await, "1 42 43");
 
@@ -106,7 +104,7 @@ async fn a_gap_and_a_sequence_that_was_had_stay_parked_until_the_operator_decide
 
 #[tokio::test]
 async fn a_version_waits_for_its_predecessor_of_another_key_or_is_parked() {
-    let shop = Shop::calling("advance", 1).await;
+    let shop = Shop::calling("advance", "CREATE TABLE orders").await;
     let change = async |id: &str, state: &str, version: u32| {
         let fields = format!(r#"","order":"o1","state":"{state}","version":"{version}"#);
         assert_eq!(shop.consumed.deliver_noted(id, id, &fields).await, 202);
@@ -135,7 +133,7 @@ async fn a_version_waits_for_its_predecessor_of_another_key_or_is_parked() {
 
 #[tokio::test]
 async fn ten_writers_of_one_row_lose_no_update_and_endless_conflicts_park_their_key() {
-    let shop = Shop::calling("sell", 2).await;
+    let shop = Shop::calling("sell", "CREATE TABLE stock").await;
     shop.sql
         .ask("INSERT INTO stock VALUES ('ticket', 0, 0)")
         .await;

@@ -1,4 +1,4 @@
-//! Tests the `merge` destinations from `docs/guides/warehouse.md` with the real worker.
+//! Tests the `merge` destinations from `docs/guides/postgres.md` with the real worker.
 
 use std::process::Stdio;
 
@@ -7,14 +7,14 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::*;
 
-const PAGE: &str = include_str!("../../../../../docs/guides/warehouse.md");
 const COUNTS: &str = "SELECT count(*), count(DISTINCT id), least(1, count(*) FILTER (WHERE last_seen_at > first_seen_at)) FROM events";
 
 impl Shop {
-    /// Creates a shop whose destination is the guide's TOML block with index `block`.
+    /// Creates a shop whose destination is the TOML block with index `block` in the guide's section on warehouses.
     async fn merging(block: usize) -> Self {
         let shop = Self::new().await;
-        let block = world::blocks(PAGE, "toml")[block].replace("breaker_rest", "# ");
+        let (_, section) = PAGE.split_once("\n## Warehouses\n").expect("the section");
+        let block = world::blocks(section, "toml")[block].replace("breaker_rest", "# ");
         let wallets = "[destinations.wallets]\ndatabase = \"shop\"\nfunction = \"credit\"";
         shop.configure(wallets, &block);
         shop.configure("[\"wallets\"]", "['history']");

@@ -1,11 +1,10 @@
-//! Tests the transactional outbox from `docs/guides/outbox.md`, and the relays that publish its rows.
+//! Tests the transactional outbox from `docs/guides/postgres.md`, and the relays that publish its rows.
 
 use hookgate_message::Received;
 
 use super::*;
 use crate::consume::client::Consumer;
 
-const PAGE: &str = include_str!("../../../../../docs/guides/outbox.md");
 const LEFT: &str = "SELECT count(*) FROM hookgate.outbox";
 
 /// A shop with the guide's `relay.toml`. Its destinations are the site's HTTP destination and a queue in the AWS
@@ -36,7 +35,7 @@ impl Relayed {
         let retry = "[retry]\nattempts = 3\nfirst = '10ms'\n";
         std::fs::write(
             relayed.file(),
-            world::blocks(PAGE, "toml")[0].to_owned() + retry,
+            world::blocks(PAGE, "toml")[2].to_owned() + retry,
         )
         .expect("a file");
         let limits = "timeout = '2s'\nbreaker_failures = 2\nbreaker_rest = '50ms'";
@@ -118,7 +117,9 @@ async fn shows(relay: &Worker, metric: &str) {
 #[tokio::test]
 async fn a_committed_event_is_published_under_its_effect_and_one_that_rolled_back_is_not() {
     let shop = Relayed::at(Postgres::shared()).await;
-    shop.sql.ask(world::blocks(PAGE, "sql")[0]).await;
+    shop.sql
+        .ask(documented("CREATE FUNCTION credit_and_thank"))
+        .await;
     shop.configure("credit", "credit_and_thank");
     shop.sql
         .ask(
@@ -210,7 +211,7 @@ async fn a_row_that_fails_holds_back_its_key_alone_until_it_is_sent_again() {
     shop.destination.refuse("/hookgate/outbox a1", 422);
     shop.destination.refuse("/hookgate/outbox b0", 500);
     let relay = shop.relay(&[]).await;
-    let parked = world::blocks(PAGE, "sql")[1].replace(';', " ORDER BY 1");
+    let parked = documented("SELECT position").replace(';', " ORDER BY 1");
     shop.answers(
         &parked,
         "2|mail|a|1|422 Unprocessable Entity\n4|mail|b|3|500 Internal Server Error",
@@ -225,7 +226,7 @@ async fn a_row_that_fails_holds_back_its_key_alone_until_it_is_sent_again() {
 
     shop.destination.heal();
     shop.destination.refuse("/hookgate/outbox b2", 410);
-    shop.sql.ask(world::blocks(PAGE, "sql")[2]).await;
+    shop.sql.ask(documented("UPDATE hookgate.outbox")).await;
     shows(&relay, "destination_paused{destination=\"mail\"} 1\n").await;
     shop.destination.heal();
     said(
