@@ -147,12 +147,13 @@ model: setup backends ## Test the delivery protocol with many more random schedu
 fuzz: ## Fuzz every parser of untrusted input: FUZZ_SECONDS=60 for each target
 	@FUZZ_SECONDS=$(or $(FUZZ_SECONDS),60) tests/fuzz/run.sh
 
-lint: setup lint-docs lint-bindings ## Check the format and lints of Rust and Python, the API documentation, and the number of dependencies
+lint: setup lint-docs lint-bindings ## Check the format and lints of Rust and Python, the API documentation, links, and the number of dependencies
 	cargo fmt --all --check
 	cargo fmt --all --check --manifest-path plugins/Cargo.toml
 	cargo fmt --all --check --manifest-path plugins/transforms/Cargo.toml
 	cargo fmt --all --check --manifest-path tests/fuzz/targets/Cargo.toml
 	@scripts/lint-python.sh
+	@scripts/check_links.py
 	$(CACHED) cargo clippy $(CARGO_FLAGS) --workspace --all-targets $(if $(CI),-- -D warnings)
 	cargo clippy $(CARGO_FLAGS) -p hookgate-freshness --no-default-features $(if $(CI),-- -D warnings)
 	cargo clippy $(CARGO_FLAGS) --manifest-path plugins/Cargo.toml --target-dir $(TARGET) --all-targets $(if $(CI),-- -D warnings)

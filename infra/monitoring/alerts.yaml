@@ -50,7 +50,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Operations on the payload store are failing.
-          description: See docs/guides/large-events.md.
+          description: See docs/guides/limits.md#large-events.
 
       - alert: HookgateHistoryBehind
         expr: >-
@@ -60,7 +60,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The history store is failing or too slow.
-          description: See docs/operations/history.md.
+          description: See docs/guides/history.md.
 
       - alert: HookgateTraceExportFailing
         expr: >-
@@ -78,7 +78,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Changes to tenants are not applied.
-          description: See docs/operations/control.md.
+          description: See docs/operations/several-machines.md#the-control-store.
 
   - name: hookgate-certificates
     rules:
@@ -178,7 +178,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The embedded dead-letter queue has messages.
-          description: See docs/reference/embedded-queue.md.
+          description: See docs/guides/consuming.md#the-embedded-queue.
 
       - alert: HookgateDiskFull
         expr: max by (job, instance) (hookgate_disk_full) > 0
@@ -194,7 +194,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The embedded database of {{ $labels.instance }} cannot free disk space.
-          description: The log names the file and the error. See docs/reference/embedded-storage.md.
+          description: The log names the file and the error. See docs/design/embedded-storage.md.
 
   - name: hookgate-spill
     rules:
@@ -204,7 +204,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: An event has been in the spill for more than 5 minutes.
-          description: Check the queue, the claim store and the limits. See docs/guides/spill.md.
+          description: Check the queue, the claim store and the limits. See docs/guides/limits.md#the-spill.
 
       - alert: HookgateSpillRejected
         expr: sum by (job) (rate(hookgate_spill_rejected_total[5m])) > 0
@@ -218,7 +218,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The spill has damaged objects.
-          description: See docs/guides/spill.md.
+          description: See docs/guides/limits.md#the-spill.
 
   - name: hookgate-worker
     rules:
@@ -236,7 +236,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: An event has been in the backlog of {{ $labels.destination }} for more than 5 minutes.
-          description: Repair or resume the destination. See docs/guides/backlog.md.
+          description: Repair or resume the destination. See docs/guides/failures.md#the-backlog.
 
       - alert: HookgateCircuitOpen
         expr: max by (job, destination) (hookgate_worker_circuit_open unless hookgate_worker_destination_paused == 1) > 0
@@ -252,7 +252,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Ordering keys are parked until an operator acts.
-          description: See docs/guides/parking.md.
+          description: See docs/guides/failures.md#parked-keys.
 
       - alert: HookgateParkingStoreFailing
         expr: sum by (job) (rate(hookgate_worker_parking_failures_total[5m])) > 0
@@ -276,4 +276,4 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: A row for {{ $labels.destination }} has been in the outbox for more than 5 minutes.
-          description: See docs/guides/outbox.md.
+          description: See docs/guides/postgres.md#the-outbox.

@@ -270,7 +270,7 @@ impl Default for WorkerTable {
     }
 }
 
-/// [Reloading](../operations/worker.md#reloading) of `worker.toml`.
+/// [Reloading](../operations/one-machine.md#reloading) of `worker.toml`.
 #[derive(Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Reload {
@@ -354,7 +354,7 @@ impl Default for Queue {
     }
 }
 
-/// The [parking store](../guides/parking.md), which keeps the [backlogs](../guides/backlog.md), events that failed
+/// The [parking store](../guides/failures.md#parked-keys), which keeps the [backlogs](../guides/failures.md#the-backlog), events that failed
 /// permanently, and later events with the same ordering key, until an operator retries or drops them.
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -422,7 +422,7 @@ pub(super) struct Aws {
     pub secret_refresh: Option<Duration>,
 }
 
-/// The [retry policy](../guides/retries.md) for attempts that fail with a temporary error.
+/// The [retry policy](../guides/failures.md#retries) for attempts that fail with a temporary error.
 #[derive(Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Retry {
@@ -472,7 +472,7 @@ pub struct Route {
     /// A pattern for the source's name. Default `"*"`.
     pub source: Option<String>,
     /// A pattern for the event type, such as `"github.push"` or `"stripe.*"`. Only a pattern that starts with
-    /// `hookgate.` matches [notifications](../guides/notifications.md). Default `"*"`.
+    /// `hookgate.` matches [notifications](../guides/failures.md#notifications). Default `"*"`.
     #[serde(rename = "type")]
     pub kind: Option<String>,
     /// A [filter](../guides/filters.md) that must be true for an event, such as `"body.ref == 'refs/heads/main'"`. Default:
@@ -557,7 +557,7 @@ impl Default for Horizon {
     }
 }
 
-/// The outbox table that a relay publishes. A file with this section configures [a relay](../guides/outbox.md) instead
+/// The outbox table that a relay publishes. A file with this section configures [a relay](../guides/postgres.md#the-outbox) instead
 /// of a worker, and cannot have `[queue]`, `[[routes]]` or `[parking]`.
 #[derive(Deserialize)]
 #[serde(default, deny_unknown_fields)]

@@ -57,7 +57,7 @@ These sections configure the worker that `hookgate serve` runs from [`hookgate.t
 - Secrets are never written inline. Use a secret reference: `\"env:NAME\"`, `\"file:PATH\"`, `\"secretsmanager:NAME\"` or
   `\"ssm:NAME\"`.
 
-[Delivering events](../guides/delivering.md), [HTTP destinations](../guides/destinations.md) and
+[Delivering events](../guides/destinations.md), [HTTP destinations](../guides/destinations.md) and
 [PostgreSQL](../guides/postgres.md) explain how to use these settings. This is a complete `worker.toml`:
 
 ```toml

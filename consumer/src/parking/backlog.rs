@@ -1,6 +1,6 @@
 //! Stores the events that a destination cannot take now, so that the queue keeps moving for all other destinations.
 //!
-//! `docs/reference/backlog-protocol.md` specifies the states and their transitions. The transitions are implemented
+//! `docs/design/backlog-protocol.md` specifies the states and their transitions. The transitions are implemented
 //! once, in [`key`], on top of a store that only reads records and replaces them conditionally.
 //!
 //! | Module | Responsibility |

@@ -2,7 +2,7 @@
 //!
 //! After a write, the application obtains a [`Token`] that records the write's position in the write-ahead log (WAL). A
 //! later read presents the token and is routed to a server that has the write. The crate works in any tokio service and
-//! needs no other part of Hookgate. The manual is `docs/guides/freshness.md`.
+//! needs no other part of Hookgate. The manual is `crates/freshness/README.md`.
 //!
 //! ```text
 //!  write ─ COMMIT ─> Replicas::token ─> cookie, header, LastWrites

@@ -72,7 +72,7 @@ Examples:
   hookgate backup --admin 127.0.0.1:9090 --admin-token env:ADMIN_TOKEN monday
 
 To restore, stop the gateway, replace its `data` and `parking` directories with those of the
-backup, and start it. See docs/operations/backup.md.
+backup, and start it. See docs/operations/one-machine.md.
 
 Exit codes:
   0   the backup is complete and on disk

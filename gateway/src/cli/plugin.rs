@@ -94,7 +94,7 @@ pub enum PluginCommand {
         /// docs/guides/plugins.md)
         #[arg(long, value_name = "PATH", required_unless_present = "examples")]
         vectors: Option<PathBuf>,
-        /// For a transform: a file or directory of events with their expected results (see docs/guides/transforms.md)
+        /// For a transform: a file or directory of events with their expected results (see docs/guides/filters.md)
         #[arg(long, value_name = "PATH", conflicts_with_all = ["vectors", "options", "explain"])]
         examples: Option<PathBuf>,
         /// The configuration that defines the sources of recorded deliveries

@@ -45,7 +45,7 @@ pub(crate) struct Api {
     /// address of `server.listen`.
     pub ingress_url: Option<String>,
     /// The URL at which browsers reach this listener, without a path. Links to the
-    /// [portal](../guides/console-access.md#the-portal) start with it. Default: the address of `listen`.
+    /// [portal](../guides/console.md#the-portal) start with it. Default: the address of `listen`.
     pub console_url: Option<String>,
     /// Single sign-on for the console.
     pub sso: Option<Sso>,

@@ -75,7 +75,7 @@ pub(crate) struct Server {
     /// The IP address and port to listen on. Default `"127.0.0.1:8080"`. Port 0 selects a free port.
     pub listen: String,
     /// The TLS certificate and its intermediate certificates in PEM format, as a file path or a secret reference. It is
-    /// [reloaded](../guides/tls.md) when it changes. Default: no TLS. Clients can use HTTP/2 or HTTP/1.1, with or without TLS.
+    /// [reloaded](../guides/network.md) when it changes. Default: no TLS. Clients can use HTTP/2 or HTTP/1.1, with or without TLS.
     pub tls_certificate: Option<String>,
     /// The certificate's private key in PEM format, as a file path or a secret reference. Required with `tls_certificate`.
     pub tls_key: Option<String>,
@@ -83,7 +83,7 @@ pub(crate) struct Server {
     pub certificates: BTreeMap<String, Certificate>,
     /// Automatic certificates.
     pub acme: Option<Acme>,
-    /// The IP addresses or CIDR ranges of the [proxies](../guides/proxies.md) that may name the sender. Default: none.
+    /// The IP addresses or CIDR ranges of the [proxies](../guides/network.md#proxies) that may name the sender. Default: none.
     pub trusted_proxies: Vec<String>,
     /// The header to which those proxies append: `"x-forwarded-for"` or `"forwarded"`. Default: either. If both are then present
     /// and disagree, the sender is unknown.
@@ -119,7 +119,7 @@ pub(crate) struct Server {
     pub max_requests: usize,
     /// Maximum total memory for deliveries in flight, counted as their bytes arrive. Default `"256MiB"`. One source may
     /// use a quarter and one connection an eighth, but always enough for one body of `max_body`. Deliveries that exceed
-    /// the budget get 503, but [large bodies](../guides/large-events.md#limits) wait for room.
+    /// the budget get 503, but [large bodies](../guides/limits.md#large-events) wait for room.
     pub memory_budget: Size,
     /// How long the gateway keeps serving after SIGTERM before it closes connections. `/readyz` fails during this time.
     /// Default `"10s"`. It should exceed the time that the load balancer needs to notice the failure.
@@ -360,11 +360,11 @@ pub(crate) struct Source {
     /// suppresses duplicates.
     pub claim_outage: ClaimOutage,
     /// How to handle an authentic event that cannot be queued now. `"reject"`: ask the provider to retry. `"spill"`:
-    /// [store it](../guides/spill.md) in `[payloads]`, accept it, and queue it later. Default `"spill"` if there is a
+    /// [store it](../guides/limits.md#the-spill) in `[payloads]`, accept it, and queue it later. Default `"spill"` if there is a
     /// payload store and the provider never retries, otherwise `"reject"`.
     pub overload: Option<OverloadPolicy>,
     /// Maximum size of a request body, up to `"32MiB"` and half of `server.memory_budget`. Default: `server.max_body`. With
-    /// a [payload store](../guides/large-events.md), the default is the provider's documented maximum if that is larger.
+    /// a [payload store](../guides/limits.md#large-events), the default is the provider's documented maximum if that is larger.
     pub max_body: Option<Size>,
     /// How to handle a delivery of an event that was accepted more than `redelivery_after` ago. `"suppress"` (default):
     /// treat it as a duplicate. `"forward"`: treat it as a manually requested redelivery, and queue the event again.

@@ -31,10 +31,10 @@ pub(crate) struct Limits {
     pub burst: Option<u32>,
     /// Maximum size of a request body. Larger requests get 413. Default: the source's `max_body`, which also applies.
     pub max_body: Option<Size>,
-    /// The number of events in [the backlog](../guides/backlog.md) from which new events get 429. Default 1000000. 0
+    /// The number of events in [the backlog](../guides/failures.md#the-backlog) from which new events get 429. Default 1000000. 0
     /// means no limit.
     pub max_backlog: Option<u64>,
-    /// Maximum total size of the tenant's [spilled events](../guides/spill.md), each of which counts as at least 4 KiB.
+    /// Maximum total size of the tenant's [spilled events](../guides/limits.md#the-spill), each of which counts as at least 4 KiB.
     /// Further events get 429. Default `"1GiB"`.
     pub max_spill: Option<Size>,
 }

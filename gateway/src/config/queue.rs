@@ -48,7 +48,7 @@ pub(crate) struct Queue {
     /// The deduplication window: how long the queue remembers a deduplication id. Default `"300s"`, as in SQS FIFO.
     pub window: Time,
     /// Maximum size of a message, including its attributes. Default `"1MiB"`. An event whose message would be larger
-    /// goes to the [payload store](../guides/large-events.md), or gets 413 without one.
+    /// goes to the [payload store](../guides/limits.md#large-events), or gets 413 without one.
     pub max_message: Size,
     /// Settings for `kind = "sqs"`.
     pub sqs: Sqs,

@@ -32,7 +32,7 @@ file's directory. `hookgate check` reports all problems in one run.
 If a file is inconvenient, as in a container, `--config env:NAME` reads the same text from the environment variable `NAME`, and
 `--config s3://BUCKET/KEY` reads it from S3. In both cases, relative paths are resolved against the working directory. Wherever a
 secret can be given as `\"file:PATH\"`, it can also be stored in Secrets Manager or Parameter Store. See
-[Configuration and secrets from AWS](../guides/from-aws.md).
+[Configuration and secrets from AWS](../operations/aws.md#configuration-and-secrets-from-aws).
 
 ```toml
 [tenants.acme.sources.github]

@@ -8,7 +8,7 @@ use serde::Deserialize;
 use super::problem::{KeyPath, Problem, Problems};
 use crate::sender::AddressRanges;
 
-/// Signs users in to the console when a [single sign-on proxy](../guides/console-access.md#single-sign-on) names them in a
+/// Signs users in to the console when a [single sign-on proxy](../guides/console.md#single-sign-on) names them in a
 /// header. It is off without this section.
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]

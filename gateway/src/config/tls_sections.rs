@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use serde::Deserialize;
 
-/// A further [certificate](../guides/tls.md), which a client gets if it asks for one of the certificate's DNS names (SNI).
+/// A further [certificate](../guides/network.md), which a client gets if it asks for one of the certificate's DNS names (SNI).
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Certificate {
@@ -14,7 +14,7 @@ pub(crate) struct Certificate {
     pub key: Option<String>,
 }
 
-/// [Automatic certificates](../guides/tls.md#automatic-certificates) for a gateway on one machine. By adding this section, you
+/// [Automatic certificates](../guides/network.md#automatic-certificates) for a gateway on one machine. By adding this section, you
 /// accept the certificate authority's terms of service.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -31,7 +31,7 @@ pub(crate) struct Acme {
     pub path: Option<PathBuf>,
 }
 
-/// Requires a [client certificate](../guides/tls.md#client-certificates) in addition to the plugin's check. Other senders get 403.
+/// Requires a [client certificate](../guides/network.md#client-certificates) in addition to the plugin's check. Other senders get 403.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct ClientCertificate {

@@ -2,7 +2,7 @@
 //!
 //! Every change is appended to the [`log`], which is split into segments. A message stays where it was appended, and
 //! space is freed by deleting segments. Claims move on from the log into the files of [`records`]. The [`checkpoint`]
-//! lists what is still needed. `docs/reference/embedded-storage.md` describes the format.
+//! lists what is still needed. `docs/design/embedded-storage.md` describes the format.
 
 pub mod checkpoint;
 pub mod database;

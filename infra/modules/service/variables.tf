@@ -293,7 +293,7 @@ variable "environment" {
 }
 
 variable "log_filter" {
-  description = "Log filter, passed as `RUST_LOG` (see docs/operations/logging.md)."
+  description = "Log filter, passed as `RUST_LOG` (see docs/operations/monitoring.md)."
   type        = string
   default     = "info"
 }

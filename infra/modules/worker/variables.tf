@@ -583,7 +583,7 @@ variable "environment_secrets" {
 }
 
 variable "log_filter" {
-  description = "Log filter, passed as `HOOKGATE_LOG` (see docs/operations/logging.md)."
+  description = "Log filter, passed as `HOOKGATE_LOG` (see docs/operations/monitoring.md)."
   type        = string
   default     = "info"
 }

@@ -41,14 +41,14 @@ pub struct Destination {
     pub(in crate::config) merge: Option<Merge>,
     /// The request that replaces each event's body with the provider's current resource, described below. Default: none.
     pub(in crate::config) refetch: Option<Box<RefetchTable>>,
-    /// In `hookgate.toml`: a [transform](../guides/transforms.md), as `"redact"`, `"split"` or the path of a `.wasm` file.
+    /// In `hookgate.toml`: a [transform](../guides/filters.md#transforms), as `"redact"`, `"split"` or the path of a `.wasm` file.
     /// Default: none.
     pub transform: Option<String>,
     /// The transform's options. Default: none.
     pub(in crate::config) transform_options: TransformOptions,
     /// The templates for the body, path and headers, described below. Default: none.
     pub(in crate::config) template: Option<Box<TemplateTable>>,
-    /// How long attempts must fail before the [notification](../guides/notifications.md) `hookgate.destination.failing`.
+    /// How long attempts must fail before the [notification](../guides/failures.md#notifications) `hookgate.destination.failing`.
     /// Default `"1m"`.
     #[serde(deserialize_with = "optional_time")]
     pub notify_after: Option<Duration>,
@@ -227,7 +227,7 @@ impl Default for Destination {
     }
 }
 
-/// A table in [a warehouse](../guides/warehouse.md). The table is in the destination's `database`, is in the `duckdb`
+/// A table in [a warehouse](../guides/postgres.md#warehouses). The table is in the destination's `database`, is in the `duckdb`
 /// file, or is loaded from files that the worker writes to `stage`.
 #[derive(Hash, Deserialize)]
 #[serde(default, deny_unknown_fields)]

@@ -7,7 +7,7 @@ use hookgate_net::aws::AwsSettings;
 use hookgate_payloads::PayloadLocation;
 use serde::Deserialize;
 
-/// Turns on the payload store, for [large events](../guides/large-events.md) and the [spill](../guides/spill.md). All
+/// Turns on the payload store, for [large events](../guides/limits.md#large-events) and the [spill](../guides/limits.md#the-spill). All
 /// gateways and workers of one installation use the same store, and nothing else may use it. Changes need a restart.
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]

@@ -29,7 +29,7 @@ pub(in crate::config) struct TemplateTable {
     pub secret_fields: BTreeMap<String, SecretRef>,
 }
 
-/// The [GET request](../guides/refetch.md) that precedes each attempt.
+/// The [GET request](../guides/filters.md#fetching-thin-events) that precedes each attempt.
 #[derive(Hash, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(in crate::config) struct RefetchTable {

@@ -57,7 +57,7 @@ pub enum PluginCommandError {
     #[error(transparent)]
     Export(#[from] ExportError),
     /// An example of a transform cannot be read.
-    #[error("reading {}: {_1}\nhint: docs/guides/transforms.md describes example files", _0.display())]
+    #[error("reading {}: {_1}\nhint: docs/guides/filters.md describes example files", _0.display())]
     Example(PathBuf, String),
     /// The benchmark could not run.
     #[error("{0}")]

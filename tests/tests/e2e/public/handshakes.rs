@@ -38,7 +38,7 @@ fn unsigned(method: &str, source: &str, body: &str) -> Signed {
     request
 }
 
-/// Formats a response's status and body as they appear in `docs/guides/handshakes.md`.
+/// Formats a response's status and body as they appear in `docs/guides/sources.md`.
 fn shown(answer: &Answer) -> String {
     let both = format!(
         "{} {}",
