@@ -185,7 +185,7 @@ does dpkg --configure hookgate
 is "active active"
 ok "a service that fails to restart is reported, and is started after the fix"
 
-# --- Moving to one service, as in docs/guides/install.md.
+# --- Moving to one service, as in docs/operations/upgrading.md.
 does systemctl disable --now hookgate-worker
 does mv -T /var/lib/hookgate-worker /var/lib/hookgate/parking
 does chown -R hookgate: /var/lib/hookgate/parking
