@@ -14,7 +14,7 @@ BINDINGS := --locked --manifest-path scripts/bindings/Cargo.toml --target-dir $(
 # The benchmark of log libraries, which is a separate workspace.
 LOGS := --locked --manifest-path tests/bench/logs/Cargo.toml --target-dir $(TARGET)/bench/logs
 
-.PHONY: help setup backends build plugins bindings languages demo console story shop test-programs test test-backends \
+.PHONY: help setup backends build plugins bindings languages demo console story shop docs test-programs test test-backends \
 	install-check chaos model fuzz bench bench-compare bench-logs lint lint-docs lint-bindings lint-workflows lint-logs deny \
 	semver infra-check infra-plans infra-docs infra-image infra-e2e package package-check package-machine clean clean-cache
 
@@ -62,6 +62,10 @@ story: backends build ## Compare naive and correct handling of six webhook probl
 shop: setup backends ## Serve an example shop that shows your payment although its replica lags by 2 s: http://127.0.0.1:3000, or PORT
 	@$(CACHED) scripts/timed.sh "the shop" "2 minutes" cargo build $(CARGO_FLAGS) -p hookgate-freshness --examples
 	@$(TARGET)/debug/examples/with-servers $(TARGET)/debug/examples/shop
+
+docs: ## Build the manual as a searchable site in target/manual/site
+	@scripts/check_links.py
+	@scripts/site.sh
 
 # A fixed seed gives the same cases on every run. `make model` and `make chaos` try new ones.
 test test-backends: export PROPTEST_RNG_SEED ?= 1

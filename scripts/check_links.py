@@ -25,24 +25,30 @@ def read(file: Path) -> str:
     return file.read_text(encoding="utf-8-sig", errors="replace")
 
 
+def links(markdown: str) -> list[str]:
+    return LINK.findall(re.sub(r"`[^`\n]*`", "", CODE_BLOCK.sub("", markdown)))
+
+
+def headings(page: Path) -> list[str]:
+    return re.findall(r"^#+ +(.*\S)", CODE_BLOCK.sub("", read(page)), re.MULTILINE)
+
+
 @functools.cache
 def anchors(page: Path) -> set[str]:
     """Returns the anchors of a page's headings. A repeated heading gets a number, as on GitHub."""
-    headings = re.findall(r"^#+ +(.*\S)", CODE_BLOCK.sub("", read(page)), re.MULTILINE)
-    names = Counter(re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") for heading in headings)
+    names = Counter(re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") for heading in headings(page))
     return {f"{name}-{number}" if number else name for name, count in names.items() for number in range(count)}
 
 
 def problems(file: Path) -> Iterator[str]:
     text = read(file)
-    links = []
+    references = []
     if file.suffix == ".md":
-        prose = re.sub(r"`[^`\n]*`", "", CODE_BLOCK.sub("", text))
-        links += [(file.parent, link) for link in LINK.findall(prose)]
+        references += [(file.parent, link) for link in links(text)]
         text = LINK.sub("", text)
     if "docs/" in text:
-        links += [(ROOT, link) for link in MENTION.findall(text)]
-    for directory, link in links:
+        references += [(ROOT, link) for link in MENTION.findall(text)]
+    for directory, link in references:
         path, _, anchor = link.partition("#")
         target = directory / path if path else file
         if not target.exists():
