@@ -37,7 +37,8 @@ git -C "$repository" -c user.name=test -c user.email=test@localhost -c commit.gp
 # this check compiles only one plugin, once. The programs go to a separate directory, so that they do not overwrite the
 # binaries that the tests use.
 unoptimised=()
-for crate in cranelift-codegen cranelift-frontend redb regalloc2 wasmtime wasmtime-environ wasmtime-internal-cranelift; do
+for crate in aws-smithy-json aws-smithy-types cranelift-codegen cranelift-frontend hyper libmimalloc-sys redb regalloc2 ring tokio \
+    wasmtime wasmtime-environ wasmtime-internal-cranelift zstd-sys; do
     unoptimised+=(--config "profile.dev.package.$crate.opt-level=0")
 done
 export CARGO_BUILD_BUILD_DIR=$target CARGO_INCREMENTAL=0

@@ -15,6 +15,9 @@ cargo_install cargo-semver-checks 0.51.0 "which compares public APIs"
 rm -rf "$work/released" "$work/json"
 mkdir -p "$work/released" "$work/json"
 git archive "$release" | tar --extract --directory "$work/released"
+# Only checkouts with the same profiles can share compiled dependencies.
+sed -i '/^\[profile\./,/^\[workspace\./{/^\[workspace\./!d}' "$work/released/Cargo.toml"
+sed -n '/^\[profile\./,/^\[workspace\./{/^\[workspace\./!p}' Cargo.toml >>"$work/released/Cargo.toml"
 
 # Rustdoc's JSON output is unstable. Only rustdoc gets RUSTC_BOOTSTRAP, because build scripts change their output for it.
 cat >"$work/rustdoc" <<'RUSTDOC'
@@ -28,9 +31,8 @@ chmod +x "$work/rustdoc"
 document() {
     # Both checkouts share the compiled dependencies. Remove the workspace crates' fingerprints, or cargo would reuse
     # one checkout's crates for the other.
-    rm -rf "$work"/release/.fingerprint/hookgate-* "$work/doc"
-    # Sharing requires identical profiles. Use the release profile, which has no per-dependency overrides.
-    RUSTDOC=$work/rustdoc cargo doc --quiet --locked --release --no-deps --lib --manifest-path "$1/Cargo.toml" \
+    rm -rf "$work"/debug/.fingerprint/hookgate-* "$work/doc"
+    CARGO_INCREMENTAL=0 RUSTDOC=$work/rustdoc cargo doc --quiet --locked --no-deps --lib --manifest-path "$1/Cargo.toml" \
         --target-dir "$work" "${crates[@]/#/--package=}"
     mv "$work/doc" "$work/json/$2"
 }

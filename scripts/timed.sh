@@ -14,8 +14,7 @@ if [ -s "$file" ]; then
 else
     echo "building $what (the first build typically takes $typical on two cores)"
 fi
-# With huge pages, rustc's allocator causes less than half as many page faults.
-[ ! -d /sys/kernel/mm/transparent_hugepage ] || export MALLOC_CONF=${MALLOC_CONF-thp:always,metadata_thp:always}
+. "$(dirname "$0")/huge-pages.sh"
 begun=$SECONDS
 "$@" || {
     code=$?

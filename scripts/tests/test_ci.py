@@ -18,7 +18,7 @@ from step_inputs import read_inputs
 
 CI = SCRIPTS.parent / ".ci"
 SLOW_STEPS = set(tomllib.loads((CI / "inputs.toml").read_text())["steps"])
-ALWAYS = {"setup", "backends", "lint", "plugins", "test-programs", "test", "test-backends", "demo"}
+ALWAYS = {"setup", "backends", "lint", "test-programs", "test", "test-backends", "demo"}
 TARGETS = " ".join(ALWAYS | SLOW_STEPS | {"clean", "chaos"})
 MAKEFILE = f"""
 .PHONY: {TARGETS}
