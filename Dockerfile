@@ -24,8 +24,8 @@ COPY . .
 ARG TARGETARCH
 RUN --mount=type=cache,target=/usr/local/cargo/registry \
     --mount=type=cache,target=/src/target,id=hookgate-target-${TARGETARCH} \
-    cargo build --locked --release --package hookgate --package hookgate-consumer --bins \
-    && infra/package/tree.sh target/release /tree \
+    cargo build --locked --profile dist --package hookgate --package hookgate-consumer --bins \
+    && infra/package/tree.sh target/dist /tree \
     && infra/image/root.sh /tree hookgate /image \
     && infra/image/root.sh /tree hookgate-worker /worker \
     && mkdir /parking /config-cache /var/lib/hookgate

@@ -9,6 +9,9 @@ CACHED := $(shell python3 -c 'import shutil; dict[str, int]' 2>/dev/null && echo
 DEMO := github hmac shopify slack standard-webhooks stripe
 # The demo's programs. Selecting all three packages gives the dependencies the same features as in the tests.
 PROGRAMS := -p hookgate -p hookgate-consumer -p hookgate-tests --bin hookgate --bin demo
+# The benchmarks measure the build of the packages. `release` selects that of `cargo install`.
+export BENCH_PROFILE ?= dist
+OPTIMIZED := $(TARGET)/$(BENCH_PROFILE)
 # The generator of the SDKs' bindings, which is a separate workspace.
 BINDINGS := --locked --manifest-path scripts/bindings/Cargo.toml --target-dir $(TARGET)
 # The benchmark of log libraries, which is a separate workspace.
@@ -83,11 +86,11 @@ test-backends: backends test-programs ## Run the tests that need Redis, PostgreS
 install-check: setup ## Install gateway and worker with `cargo install --git`, and send an event through both
 	@$(CACHED) scripts/check-install.sh
 
-package: setup ## Build a .tar.gz and a .deb for this machine, with their checksums, into target/package (release build)
+package: setup ## Build a .tar.gz and a .deb for this machine, with their checksums, into target/package (fully optimized)
 	@infra/package/version.sh
-	@scripts/timed.sh "the release" "25 minutes" cargo build --locked --release -p hookgate -p hookgate-consumer --bins
+	@scripts/timed.sh "the packaged programs" "an hour" cargo build --locked --profile dist -p hookgate -p hookgate-consumer --bins
 	@rm -rf $(TARGET)/package
-	@infra/package/build.sh $(TARGET)/release $(TARGET)/package
+	@infra/package/build.sh $(TARGET)/dist $(TARGET)/package
 
 package-check: build ## Package the development build, check its contents, and send a delivery to the unpacked gateway
 	@infra/package/test.sh
@@ -101,42 +104,42 @@ ifndef FILTER
 	@CARGO_FLAGS="$(CARGO_FLAGS)" scripts/chaos.sh
 endif
 
-bench: backends plugins ## Measure throughput, latency and tenant isolation (release build; prints Markdown, writes JSON to target/bench)
-	cargo build $(CARGO_FLAGS) --release -p hookgate -p hookgate-consumer -p hookgate-bench --bins
+bench: backends plugins ## Measure throughput, latency and tenant isolation (prints Markdown, writes JSON to target/bench): BENCH_PROFILE=dist
+	cargo build $(CARGO_FLAGS) --profile $(BENCH_PROFILE) -p hookgate -p hookgate-consumer -p hookgate-bench --bins
 	@tests/bench/end-to-end.sh
-	@$(TARGET)/release/ladder sandbox
+	@$(OPTIMIZED)/ladder sandbox
 	@tests/bench/ladder.sh
 	@tests/bench/plugins.sh
-	@tests/bench/start.sh $(TARGET)/release/hookgate
-	@$(TARGET)/release/ladder idle $(TARGET)/release/hookgate
-	@$(TARGET)/release/ladder connections $(TARGET)/release/hookgate 10000
-	@$(TARGET)/release/ladder tenants $(TARGET)/release/hookgate 10000
-	@$(TARGET)/release/ladder fill $(TARGET)/release/hookgate 1000000
-	@$(TARGET)/release/ladder fill $(TARGET)/release/hookgate 1000000 with-claims
-	@$(TARGET)/release/ladder sustained $(TARGET)/release/hookgate 600
-	@$(TARGET)/release/ladder endless-template $(TARGET)/release/hookgate
+	@tests/bench/start.sh $(OPTIMIZED)/hookgate
+	@$(OPTIMIZED)/ladder idle $(OPTIMIZED)/hookgate
+	@$(OPTIMIZED)/ladder connections $(OPTIMIZED)/hookgate 10000
+	@$(OPTIMIZED)/ladder tenants $(OPTIMIZED)/hookgate 10000
+	@$(OPTIMIZED)/ladder fill $(OPTIMIZED)/hookgate 1000000
+	@$(OPTIMIZED)/ladder fill $(OPTIMIZED)/hookgate 1000000 with-claims
+	@$(OPTIMIZED)/ladder sustained $(OPTIMIZED)/hookgate 600
+	@$(OPTIMIZED)/ladder endless-template $(OPTIMIZED)/hookgate
 	@tests/bench/neighbour.sh
 	@tests/bench/refusals.sh
-	@$(TARGET)/release/ladder queue $(TARGET)/release/hookgate 1000000
-	@$(TARGET)/release/ladder worker $(TARGET)/release/hookgate $(TARGET)/release/hookgate-worker
-	@$(TARGET)/release/ladder single $(TARGET)/release/hookgate $(TARGET)/release/hookgate-worker
-	@$(TARGET)/release/ladder isolation $(TARGET)/release/hookgate
-	@$(TARGET)/release/ladder drain $(TARGET)/release/hookgate 1000000
-	@$(TARGET)/release/ladder large $(TARGET)/release/hookgate
+	@$(OPTIMIZED)/ladder queue $(OPTIMIZED)/hookgate 1000000
+	@$(OPTIMIZED)/ladder worker $(OPTIMIZED)/hookgate $(OPTIMIZED)/hookgate-worker
+	@$(OPTIMIZED)/ladder single $(OPTIMIZED)/hookgate $(OPTIMIZED)/hookgate-worker
+	@$(OPTIMIZED)/ladder isolation $(OPTIMIZED)/hookgate
+	@$(OPTIMIZED)/ladder drain $(OPTIMIZED)/hookgate 1000000
+	@$(OPTIMIZED)/ladder large $(OPTIMIZED)/hookgate
 	@$(HOOKGATE) plugin build plugins/transforms/redact --out $(TARGET)/bench >/dev/null
-	@$(TARGET)/release/ladder reshape $(TARGET)/release/hookgate $(TARGET)/bench/redact.wasm 24
-	@$(TARGET)/release/ladder tracing $(TARGET)/release/hookgate
-	@$(TARGET)/release/ladder history-ingest $(TARGET)/release/hookgate
-	@$(TARGET)/release/ladder history-search $(TARGET)/release/hookgate 1000000
-	@$(TARGET)/release/ladder control $(TARGET)/release/hookgate 10000
-	@$(TARGET)/release/ladder console $(TARGET)/release/hookgate sqlite 1000000 10000
-	@$(TARGET)/release/ladder console $(TARGET)/release/hookgate postgres 1000000 10000
-	@$(TARGET)/release/ladder backlog $(TARGET)/release/hookgate $(TARGET)/release/hookgate-worker 100000
-	@$(TARGET)/release/ladder poison $(TARGET)/release/hookgate $(TARGET)/release/hookgate-worker $(TARGET)/bench/poison.svg
-	@$(TARGET)/release/ladder parked $(TARGET)/release/hookgate $(TARGET)/release/hookgate-worker
-	@$(TARGET)/release/ladder postgres $(TARGET)/release/hookgate $(TARGET)/release/hookgate-worker
-	@$(TARGET)/release/ladder hot-row $(TARGET)/release/hookgate $(TARGET)/release/hookgate-worker
-	cargo bench $(CARGO_FLAGS) -p hookgate-freshness --bench cost
+	@$(OPTIMIZED)/ladder reshape $(OPTIMIZED)/hookgate $(TARGET)/bench/redact.wasm 24
+	@$(OPTIMIZED)/ladder tracing $(OPTIMIZED)/hookgate
+	@$(OPTIMIZED)/ladder history-ingest $(OPTIMIZED)/hookgate
+	@$(OPTIMIZED)/ladder history-search $(OPTIMIZED)/hookgate 1000000
+	@$(OPTIMIZED)/ladder control $(OPTIMIZED)/hookgate 10000
+	@$(OPTIMIZED)/ladder console $(OPTIMIZED)/hookgate sqlite 1000000 10000
+	@$(OPTIMIZED)/ladder console $(OPTIMIZED)/hookgate postgres 1000000 10000
+	@$(OPTIMIZED)/ladder backlog $(OPTIMIZED)/hookgate $(OPTIMIZED)/hookgate-worker 100000
+	@$(OPTIMIZED)/ladder poison $(OPTIMIZED)/hookgate $(OPTIMIZED)/hookgate-worker $(TARGET)/bench/poison.svg
+	@$(OPTIMIZED)/ladder parked $(OPTIMIZED)/hookgate $(OPTIMIZED)/hookgate-worker
+	@$(OPTIMIZED)/ladder postgres $(OPTIMIZED)/hookgate $(OPTIMIZED)/hookgate-worker
+	@$(OPTIMIZED)/ladder hot-row $(OPTIMIZED)/hookgate $(OPTIMIZED)/hookgate-worker
+	cargo bench $(CARGO_FLAGS) --profile $(BENCH_PROFILE) -p hookgate-freshness --bench cost
 
 bench-compare: setup ## Compare the speed of the working tree with a commit: REV=main ROUNDS=5 (two release builds)
 	@tests/bench/compare.sh "$(REV)" $(ROUNDS)

@@ -11,7 +11,7 @@ fail() { printf 'root.sh: %s\n' "$*" >&2; exit 1; }
 [ $# = 3 ] || fail "usage: root.sh TREE PROGRAM DESTINATION"
 binary=$1/bin/$2 about=$1/share/doc/hookgate name=$2 image=$3
 [ -x "$binary" ] || fail "the program $binary does not exist
-hint: infra/package/tree.sh target/release $1"
+hint: infra/package/tree.sh target/dist $1"
 [ -e "$image" ] && fail "$image already exists
 hint: remove it, or choose a path that does not exist"
 authorities=/etc/ssl/certs/ca-certificates.crt

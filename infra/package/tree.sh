@@ -12,7 +12,7 @@ programs=$1 tree=$2 here=$(dirname "$0")
 [ -e "$tree" ] && fail "$tree already exists: remove it, or choose a path that does not exist"
 for name in hookgate hookgate-worker; do
     [ -x "$programs/$name" ] ||
-        fail "the program $programs/$name does not exist: run \`cargo build --release --package hookgate --package hookgate-consumer\`"
+        fail "the program $programs/$name does not exist: run \`cargo build --profile dist --package hookgate --package hookgate-consumer\`"
 done
 
 umask 022

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs qhook, and measures the path from provider to application through Hookgate, qhook and a plain relay. Prints
-# Markdown, and writes target/bench/end-to-end.json. Requires release builds of `hookgate` and `ladder`.
+# Markdown, and writes target/bench/end-to-end.json. Requires optimized builds of `hookgate` and `ladder`.
 #
 #   ROUNDS=3 QHOOK=an/installed/qhook TMPDIR=on/the/disk/to/measure tests/bench/end-to-end.sh
 set -euo pipefail
@@ -8,6 +8,7 @@ cd "$(dirname "$0")/../.."
 . scripts/install.sh
 
 target=${CARGO_TARGET_DIR:-target} version=0.6.1
+programs=$target/${BENCH_PROFILE:-dist}
 root=$target/bench/qhook-$version
 mkdir -p "$target/bench"
 if [ -z "${QHOOK:-}" ] && [ ! -x "$root/bin/qhook" ]; then
@@ -17,7 +18,7 @@ fi
 [ "$(stat -f -c %T "${TMPDIR:-/tmp}")" != tmpfs ] ||
     fail "${TMPDIR:-/tmp} is in memory, where a sync costs nothing; set TMPDIR to a directory on a disk"
 
-run=("$target/release/ladder" end-to-end "$target/release/hookgate" "${QHOOK:-$root/bin/qhook}" "${ROUNDS:-3}"
+run=("$programs/ladder" end-to-end "$programs/hookgate" "${QHOOK:-$root/bin/qhook}" "${ROUNDS:-3}"
     "$target/bench/end-to-end.json")
 # qhook always listens on all addresses. A new network namespace has only loopback.
 if unshare --map-root-user --net ip link set lo up 2>/dev/null; then

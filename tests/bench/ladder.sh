@@ -32,6 +32,7 @@ cd "$(dirname "$0")/../.."
 rounds=${ROUNDS:-3} each=${SECONDS_EACH:-4} connections=${CONNECTIONS:-32} body=${BODY:-2048}
 rungs=${RUNGS:-1 2 3 4 5 6 6d 6d-5 7 7-5 7-15 7q-5} open=${OPEN:-128}
 target=${CARGO_TARGET_DIR:-target}
+programs=$target/${BENCH_PROFILE:-dist}
 secret="a secret for the ladder only"
 
 command -v wrk >/dev/null || apt_install "which sends the deliveries" wrk
@@ -43,7 +44,7 @@ stop() { end "$server"; end "$backend"; server= backend=; }
 trap 'stop; rm -rf "$work"' EXIT
 
 export LADDER_SIGNED="$work/signed" AWS_ACCESS_KEY_ID=test AWS_SECRET_ACCESS_KEY=test
-ladder="$target/release/ladder"
+ladder="$programs/ladder"
 # Sign as many bodies as the fastest gateway accepts in one run. A body that is repeated under another id is a different
 # event, and costs the gateway a second lookup.
 "$ladder" sign "$body" "${BODIES:-$((each * 60000))}" >"$LADDER_SIGNED"
@@ -95,7 +96,7 @@ gateway() { # STORE QUEUE: starts a gateway and sets $server
         aws=(AWS_ENDPOINT_URL_DYNAMODB="$first" AWS_ENDPOINT_URL_SQS="$second")
     fi
     env "${aws[@]}" LADDER_SECRET="$secret" RUST_LOG=error \
-        "$target/release/hookgate" serve --config "$work/gateway/hookgate.toml" >"$work/out" &
+        "$programs/hookgate" serve --config "$work/gateway/hookgate.toml" >"$work/out" &
     server=$!
 }
 

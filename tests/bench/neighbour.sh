@@ -15,7 +15,8 @@ cd "$(dirname "$0")/../.."
 
 rounds=${ROUNDS:-3} each=${SECONDS_EACH:-8} rate=${RATE:-200} store=${STORE:-memory} queue=${QUEUE:-memory}
 target=${CARGO_TARGET_DIR:-target}
-ladder="$target/release/ladder"
+programs=$target/${BENCH_PROFILE:-dist}
+ladder="$programs/ladder"
 work=$(mktemp -d)
 server= silent= other= plain=
 end() { if [ -n "$1" ]; then kill "$1" 2>/dev/null || true; wait "$1" 2>/dev/null || true; fi; }
@@ -78,7 +79,7 @@ reload() { # changes the configuration every second by writing a new line
 measure() { # alone|crowd|busy: sets $taken to the gateway's CPU time in hundredths of a second
     rm -rf "$work/data"
     : >"$work/out"
-    env -C "$work" RUST_LOG=error "$PWD/$target/release/hookgate" serve >"$work/out" 2>>"$work/log" &
+    env -C "$work" RUST_LOG=error "$PWD/$programs/hookgate" serve >"$work/out" 2>>"$work/log" &
     server=$!
     address=$(ready "$work/out" "$server" | grep -o 'http://[0-9.:]*' | head -n1)
     address=${address#http://}

@@ -1,13 +1,14 @@
 #!/usr/bin/env bash
-# Prints the size, compile time and cost per delivery of every plugin as Markdown. Uses the release build. The delivery
+# Prints the size, compile time and cost per delivery of every plugin as Markdown. Uses an optimized build. The delivery
 # for each plugin is its sample or its first valid test vector.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
 target=${CARGO_TARGET_DIR:-target}
-hookgate=$(realpath -m "$target/release/hookgate")
+programs=$target/${BENCH_PROFILE:-dist}
+hookgate=$(realpath -m "$programs/hookgate")
 plugins=$target/plugins
-[ -x "$hookgate" ] || { echo "$hookgate is missing: cargo build --release" >&2; exit 1; }
+[ -x "$hookgate" ] || { echo "$hookgate is missing: run make bench" >&2; exit 1; }
 
 echo "| plugin | size | compiled in | a delivery, median | p99 | fuel | HMAC-SHA256 of the same body alone |"
 echo "|---|---|---|---|---|---|---|"

@@ -12,8 +12,9 @@ cd "$(dirname "$0")/../.."
 
 rounds=${ROUNDS:-3} each=${SECONDS_EACH:-8} flood=${FLOOD:-10000}
 target=$(realpath "${CARGO_TARGET_DIR:-target}")
-ladder="$target/release/ladder"
-[ $# -gt 0 ] || set -- "$target/release/hookgate"
+programs=$target/${BENCH_PROFILE:-dist}
+ladder="$programs/ladder"
+[ $# -gt 0 ] || set -- "$programs/hookgate"
 work=$(mktemp -d)
 servers=() other=
 end() { for pid; do kill "$pid" 2>/dev/null || true; wait "$pid" 2>/dev/null || true; done; }

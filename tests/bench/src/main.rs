@@ -1,4 +1,4 @@
-//! The `ladder` benchmark program. Build it with `--release`.
+//! The `ladder` benchmark program. `make bench` builds it with optimization.
 //!
 //! The ladder is a series of servers, called rungs, each of which adds one cost to the previous one. This program
 //! serves the lower rungs. The upper rungs are the gateway itself.
