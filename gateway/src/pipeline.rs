@@ -164,7 +164,8 @@ struct PendingEvent {
     content: ContentDigests,
     /// True if the event has no id and is identified only by its content.
     by_content: bool,
-    /// True if the source treats every delivery as a new event, without deduplication (`repeat = "deliver"`).
+    /// True if the delivery is a new event without deduplication, because it has neither an id nor any content, or because
+    /// of `repeat = "deliver"`.
     is_single: bool,
     /// The flags that every message of this delivery carries.
     flags: Flags,

@@ -1,4 +1,5 @@
-//! Derives the key of an authenticated event from its id or, if it has no id, from its content.
+//! Derives the key of an authenticated event from its id or, if it has no id, from its content. A delivery that has
+//! neither is always a new event.
 //!
 //! Losing an event is far worse than delivering it twice. Two deliveries with the same id and different content are
 //! therefore treated as different events, unless the source is configured otherwise. This module logs and updates
@@ -63,17 +64,19 @@ impl<B: Backend> Gateway<B> {
             hold,
         } = authenticated;
         let (policy, rules) = (&source.policy, &ready.identity);
-        let is_single = policy.repeat == RepeatPolicy::Deliver;
-        if event.id.is_none() && !is_single && policy.no_event_id == NoEventId::Reject {
+        let delivers_repeats = policy.repeat == RepeatPolicy::Deliver;
+        if event.id.is_none() && !delivers_repeats && policy.no_event_id == NoEventId::Reject {
             return Err(self.reject(source, &delivery, RejectKind::NoEventId, "no event id"));
         }
         // An empty id means that the delivery has an id that the plugin cannot read. The event is then identified by
         // its content.
         event.id = event.id.filter(|id| !id.is_empty());
+        let given = event.id.as_deref().filter(|_| !rules.id_per_attempt);
+        let is_single = delivers_repeats
+            || (given.is_none() && !has_content(&delivery, &event, &verified, rules));
         let id = if is_single {
             event_id(&delivery.id.to_string())
         } else {
-            let given = event.id.as_deref().filter(|_| !rules.id_per_attempt);
             given.and_then(event_id)
         };
         let (fingerprint, content) = content(&delivery, &event, &verified, rules);
@@ -231,6 +234,38 @@ impl PendingEvent {
     pub(super) fn is_other_than(&self, claim: &Claim) -> bool {
         self.source.policy.same_id != SameIdPolicy::Alone && !self.content.is_of(claim)
     }
+}
+
+/// Returns whether any part of the [`content`] could distinguish the event from the source's other events.
+fn has_content(
+    delivery: &Delivery,
+    event: &Event,
+    verified: &Verification,
+    rules: &IdentityRules,
+) -> bool {
+    let is_filled = |bytes: &[u8]| !bytes.trim_ascii().is_empty();
+    let body: &[u8] = verified.decoded.as_ref().unwrap_or(&delivery.body);
+    if is_filled(body) || verified.content.is_some() {
+        return true;
+    }
+    let has_query = delivery.query().is_some_and(|query| {
+        let configured = rules.told_query.as_deref();
+        let query = in_told_order(configured, query);
+        let query = redact::query(query, &verified.tokens, &rules.hidden_parameters);
+        let constant = configured.unwrap_or_default();
+        query.split('&').any(|parameter| {
+            !parameter.is_empty() && !constant.split('&').any(|known| known == parameter)
+        })
+    });
+    let names = rules.content_headers.iter();
+    let mut headers = names.flat_map(|name| delivery.headers.get_all(name));
+    has_query
+        || !delivery.rest.trim_matches('/').is_empty()
+        || headers.any(|value| is_filled(value.as_bytes()))
+        || event
+            .extra
+            .iter()
+            .any(|(_, value)| is_filled(value.as_bytes()))
 }
 
 /// Returns the digest of the event's content, and the forms of that digest that claim records store.

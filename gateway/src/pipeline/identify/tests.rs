@@ -168,3 +168,39 @@ fn tokens_and_signatures_in_a_query_make_no_other_event() {
     assert_eq!(with("the-old-token-16", "aa"), plain);
     assert_eq!(with("the-new-token-16", "bb"), plain);
 }
+
+#[test]
+fn only_parts_that_can_distinguish_events_count_as_content() {
+    let rules = IdentityRules {
+        content_headers: vec!["x-number".parse().unwrap()],
+        hidden_parameters: vec!["token".into()],
+        told_query: Some("a=1&b=2".into()),
+        ..IdentityRules::default()
+    };
+    let event = Event::default();
+    let mut verified = Verification::default();
+    for (rest, query, number, expected) in [
+        ("", "", "", false),
+        ("/", "?", " ", false),
+        ("", "?token=t", "", false),
+        ("", "?b=2&token=t&a=1", "", false),
+        ("", "?a=1&b=2&text=hi", "", true),
+        ("/orders/1", "", "", true),
+        ("", "", "1", true),
+    ] {
+        let mut get = delivery("");
+        get.method = Method::GET;
+        get.target = format!("/in/t/s{rest}{query}");
+        get.rest = rest.into();
+        get.headers
+            .insert("x-number", HeaderValue::from_static(number));
+        let found = has_content(&get, &event, &verified, &rules);
+        assert_eq!(found, expected, "{rest}{query} {number}");
+    }
+    let with_extra = extra(&[("a", "1")]);
+    assert!(has_content(&delivery(""), &with_extra, &verified, &rules));
+    verified.decoded = Some(Bytes::new());
+    assert!(!has_content(&delivery("gzip"), &event, &verified, &rules));
+    verified.content = Some([0; 32]);
+    assert!(has_content(&delivery(""), &event, &verified, &rules));
+}

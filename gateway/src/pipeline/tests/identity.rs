@@ -168,6 +168,31 @@ async fn thin_pings<B: Backend>(mut rig: TestGateway<B>) {
 }
 on_both!(a_thin_ping_is_always_another_event, thin_pings);
 
+async fn blank_deliveries<B: Backend>(mut rig: TestGateway<B>) {
+    for body in ["", "", " \r\n", " \r\n"] {
+        assert!(is_new(&rig.nameless(body).await));
+    }
+    assert_eq!(rig.all_flags(), [r#"["possible-duplicate"]"#; 4]);
+    let mut deduplication_ids = std::collections::HashSet::new();
+    let mut effects = std::collections::HashSet::new();
+    for held in rig.messages() {
+        let context: serde_json::Value =
+            serde_json::from_str(held.message.attribute("hookgate").unwrap()).unwrap();
+        assert!(effects.insert(context["effect"].to_string()));
+        assert!(deduplication_ids.insert(held.message.deduplication_id.clone()));
+    }
+    assert!(is_new(&rig.named("e1", "").await));
+    assert!(!is_new(&rig.named("e1", "").await));
+
+    rig.identity.id_per_attempt = true;
+    assert!(is_new(&rig.named("attempt-1", "").await));
+    assert!(is_new(&rig.named("attempt-2", "").await));
+}
+on_both!(
+    a_delivery_without_id_or_content_is_never_a_duplicate,
+    blank_deliveries
+);
+
 async fn contents_at_once<B: Backend>(rig: TestGateway<B>) {
     let rig = Arc::new(rig);
     let mut all = tokio::task::JoinSet::new();
