@@ -23,7 +23,7 @@ use crate::breaker::Breaker;
 use crate::clock::wall_ms;
 use crate::destination::{Deliver, Destinations};
 use crate::error::StartError;
-use crate::parking::command::{Command, RelatedStores};
+use crate::parking::command::{Command, RelatedStores, SkipUnit, scope_of};
 use crate::parking::kept::KeptBodies;
 use crate::parking::{Parking, ParkingError};
 use crate::routing::Routing;
@@ -329,6 +329,12 @@ async fn parked(
                     .page_at(parking, Some(&destination), related, wall_ms())
                     .await,
             )
+        }
+        "/parked/skip-page" => {
+            let (destination, unit, command): (Option<String>, SkipUnit, Command) =
+                serde_json::from_slice(body)?;
+            let scope = scope_of(destination.as_deref());
+            json(Box::pin(command.page_in(parking, scope, unit, related, wall_ms())).await)
         }
         "/parked/audit" => json(parking.audit(serde_json::from_slice(body)?).await),
         _ => not_found(),

@@ -22,6 +22,7 @@ use tokio::sync::SemaphorePermit;
 
 use crate::breaker::{AttemptPermit, Breaker, ProbeOrder};
 use crate::outcome::{FailedAttempt, Failure, ResponseCapture};
+use crate::parking::items::disambiguate;
 use crate::postgres::processed::Processed;
 use pace::Pace;
 
@@ -221,7 +222,10 @@ impl<D: Deliver> Destination<D> {
         response: &mut ResponseCapture,
     ) -> Result<(), FailedAttempt> {
         let attempt = AssertUnwindSafe(async {
-            self.call.try_deliver_templated(event, head, response).await
+            self.call
+                .try_deliver_templated(event, head, response)
+                .await
+                .map_err(disambiguate)
         });
         attempt.catch_unwind().await.unwrap_or_else(|panic| {
             let said = panic.downcast_ref::<String>().map(String::as_str);

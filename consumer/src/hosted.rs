@@ -22,6 +22,8 @@ pub use crate::config::coverage::RoutedSource;
 pub use crate::config::history::check_history;
 pub use crate::config::sections::{ApiUse, ParsedSections, WorkerSections};
 pub use crate::config::tenant::TenantPlan;
+pub use crate::parking::command::report::{DetailedReport, SkippedPart};
+pub use crate::parking::items::ItemPosition;
 pub use crate::program::set_program_name;
 pub use crate::routing::tenant::TenantMode;
 pub use crate::sample::{SampleFailure, SampleResult};

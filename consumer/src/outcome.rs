@@ -167,6 +167,8 @@ pub struct ResponseCapture {
     pub(crate) body: String,
     /// Whether a database skipped the event, because it had already processed its idempotency key.
     pub(crate) is_repeat: bool,
+    /// Whether no request was made, because an operator has skipped the event's remaining items.
+    pub(crate) is_unsent: bool,
 }
 
 impl ResponseCapture {

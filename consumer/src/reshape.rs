@@ -13,6 +13,7 @@ use hookgate_template::program::Item;
 
 use crate::breaker::ProbeOrder;
 use crate::outcome::FailedAttempt;
+use crate::parking::items::ItemPosition;
 use input::{InputCache, with_item};
 use refetch::Refetch;
 use script::{Script, ScriptOutput};
@@ -54,11 +55,18 @@ impl Items {
         }
     }
 
-    /// Names the item in a failure, if there are several.
+    pub fn position(&self, index: usize) -> ItemPosition {
+        ItemPosition {
+            number: index + 1,
+            count: self.len(),
+        }
+    }
+
+    /// Names the item in a failure, if there are several. [`ItemPosition::in_error`] parses the result.
     pub fn locate(&self, failed: FailedAttempt, index: usize) -> FailedAttempt {
         match self.len() {
             1 => failed,
-            count => failed.prefixed(&format!("item {} of {count}: ", index + 1)),
+            _ => failed.prefixed(&format!("{}: ", self.position(index))),
         }
     }
 }

@@ -14,7 +14,7 @@ use hookgate_message::escape;
 use super::source::WorkerLocator;
 use super::{CommandError, failed, runtime};
 use crate::history::WorkerHistory;
-use crate::parking::command::{Command, CommandKind, KeyFilter, Report};
+use crate::parking::command::{Command, CommandKind, DetailedReport, KeyFilter, Row, SkipUnit};
 pub use replay::ReplayCommand;
 use store::ParkingAccess;
 
@@ -45,7 +45,7 @@ pub enum ParkedCommand<L: WorkerLocator> {
     Retry(RetryArgs<L>),
     /// Stop a retry or a replay. The remaining events stay parked
     Stop(ChangeArgs<L>),
-    /// Remove the failed event from each selected key, and retry the remaining events
+    /// Remove the failed event, or the failed item of a split event, from each selected key, and retry the rest
     Skip {
         /// The keys to change
         #[command(flatten)]
@@ -53,6 +53,9 @@ pub enum ParkedCommand<L: WorkerLocator> {
         /// Skip only the event with this id, even if it has not failed. It must be the first event of its key
         #[arg(long)]
         id: Option<String>,
+        /// Remove all unsent items of a split event, instead of only the item that failed
+        #[arg(long)]
+        whole_event: bool,
     },
     /// Remove all events of the selected keys without delivering them
     Drop(RetryArgs<L>),
@@ -219,7 +222,7 @@ impl<L: WorkerLocator> ParkedCommand<L> {
             ),
             Self::Retry(paced) => paced.command(CommandKind::Retry, None)?,
             Self::Stop(change) => (&change.common, change.command(CommandKind::Stop, 0, None)?),
-            Self::Skip { paced, id } => paced.command(CommandKind::Skip, id.clone())?,
+            Self::Skip { paced, id, .. } => paced.command(CommandKind::Skip, id.clone())?,
             Self::Drop(paced) => paced.command(CommandKind::Drop, None)?,
             Self::Audit { limit, common } => return common.audit(limit.get(), out),
         };
@@ -232,8 +235,14 @@ impl<L: WorkerLocator> ParkedCommand<L> {
             Self::Audit { .. } => None,
         };
         let destination = selection.and_then(|selection| selection.destination.as_deref());
+        let unit = match self {
+            Self::Skip {
+                whole_event: true, ..
+            } => SkipUnit::Event,
+            _ => SkipUnit::Item,
+        };
         // Close the store before printing, because a pager can block the output indefinitely.
-        let report = runtime()?.block_on(async {
+        let result = runtime()?.block_on(async {
             let (store, history) = (
                 ParkingAccess::open(&common.config, command.changes()).await?,
                 WorkerHistory::default(),
@@ -250,21 +259,33 @@ impl<L: WorkerLocator> ParkedCommand<L> {
                     )),
                 }
             }
-            let report = store.run((&command, destination), &history, err).await;
+            let report = store
+                .run((&command, destination), unit, &history, err)
+                .await;
             history.0.close().await;
             report
         })?;
-        common.print(&command, &report, out)?;
-        match report.spared.first() {
-            None => Ok(()),
-            Some(row) => Err(failed(format!(
-                "nothing was skipped in {}: the first event has not failed, or does not match `--id`\n\
-                 hint: the first event of {} is {}; to remove that event anyway, pass its id with `--id`",
-                print::count(report.spared.len() as u64, "key"),
-                escape::line(&row.key),
-                escape::line(&row.first),
-            ))),
-        }
+        common.print(&command, &result, out)?;
+        check_spared(&command, &result.report.spared)
+    }
+}
+
+/// Returns an error that explains why `skip` has left keys unchanged, if it has.
+fn check_spared(command: &Command, spared: &[Row]) -> Result<(), CommandError> {
+    let keys = print::count(spared.len() as u64, "key");
+    match spared.first() {
+        None => Ok(()),
+        Some(row) if !command.spares(row) => Err(failed(format!(
+            "nothing was skipped in {keys}: the failed item has already been skipped, or belongs to another destination\n\
+             hint: a worker delivers the remaining items when it retries {}",
+            escape::line(&row.key),
+        ))),
+        Some(row) => Err(failed(format!(
+            "nothing was skipped in {keys}: the first event has not failed, or does not match `--id`\n\
+             hint: the first event of {} is {}; to remove that event anyway, pass its id with `--id`",
+            escape::line(&row.key),
+            escape::line(&row.first),
+        ))),
     }
 }
 
@@ -272,12 +293,12 @@ impl<L: WorkerLocator> CommonArgs<L> {
     fn print(
         &self,
         command: &Command,
-        report: &Report,
+        result: &DetailedReport,
         out: &mut dyn Write,
     ) -> Result<(), CommandError> {
         print::to(out, |out| match self.json {
-            true => print::json(report, out),
-            false => print::report(command, report, out),
+            true => print::json(result, out),
+            false => print::report(command, &result.report, &result.skipped, out),
         })
     }
 

@@ -13,7 +13,9 @@ use crate::parking::ParkingError;
 use crate::parking::any::{AnyParking, ParkingSettings};
 use crate::parking::backlog::parked::ParkedScope;
 use crate::parking::backlog::settings::BacklogSettings;
-use crate::parking::command::{Command, KeyFilter, RelatedStores, Report};
+use crate::parking::command::{
+    Command, DetailedReport, KeyFilter, RelatedStores, SkipUnit, scope_of,
+};
 use crate::parking::kept::KeptBodies;
 use crate::worker::instance::WorkerInstance;
 
@@ -124,9 +126,10 @@ impl ParkingHandle {
         command: &Command,
         destination: Option<&str>,
         history: Recorder,
-    ) -> Result<Report, ParkingError> {
+    ) -> Result<DetailedReport, ParkingError> {
         let related = self.related(history);
-        Box::pin(command.page_at(&*self.0, destination, &related, wall_ms())).await
+        let scope = scope_of(destination);
+        Box::pin(command.page_in(&*self.0, scope, SkipUnit::Item, &related, wall_ms())).await
     }
 
     /// Pauses or resumes a destination. Workers notice that when they next read the store.
@@ -146,7 +149,7 @@ impl ParkingHandle {
         tenant: &str,
         destinations: Option<&[String]>,
         history: Recorder,
-    ) -> Result<Report, ParkingError> {
+    ) -> Result<DetailedReport, ParkingError> {
         let source = format!(
             "{tenant}/{}",
             command.which.source.as_deref().unwrap_or("*")
@@ -158,7 +161,8 @@ impl ParkingHandle {
             },
             ..command
         };
-        let (related, mut report) = (self.related(history), Report::default());
+        let related = self.related(history);
+        let mut all = DetailedReport::default();
         for prefix in [&format!("{tenant}."), DIGEST_PREFIX] {
             let after = rest.after.take().filter(|after| **after > *prefix);
             let start = rest.which.key.as_ref().or(after.as_ref());
@@ -168,22 +172,24 @@ impl ParkingHandle {
             }
             rest.after = Some(after.unwrap_or_else(|| prefix.to_owned()));
             if rest.limit == Some(0) {
-                report.next = Some(prefix.to_owned());
+                all.report.next = Some(prefix.to_owned());
                 break;
             }
             let scope = ParkedScope::Range {
                 prefix,
                 destinations,
             };
-            report.extend(Box::pin(rest.page_in(&*self.0, scope, &related, wall_ms())).await?);
-            if report.next.is_some() {
+            let page = Box::pin(rest.page_in(&*self.0, scope, SkipUnit::Item, &related, wall_ms()))
+                .await?;
+            all.extend(page);
+            if all.report.next.is_some() {
                 break;
             }
             rest.limit = rest
                 .limit
-                .map(|limit| limit.saturating_sub(report.keys.len()));
+                .map(|limit| limit.saturating_sub(all.report.keys.len()));
         }
-        Ok(report)
+        Ok(all)
     }
 }
 

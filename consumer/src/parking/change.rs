@@ -21,7 +21,8 @@ pub enum CommandKind {
     Replay,
     /// Stops retrying the keys.
     Stop,
-    /// Removes the failed event from each key and retries the remaining events.
+    /// Removes the failed event from each key and retries the remaining events. If one item of a split event has failed,
+    /// removes only that item.
     Skip,
     /// Removes all events of the keys without delivering them.
     Drop,
@@ -38,7 +39,8 @@ pub struct Audit {
     pub what: CommandKind,
     /// The keys that were changed.
     pub keys: Vec<String>,
-    /// The ids of the events that were removed without being delivered.
+    /// The ids of the events that were removed without being delivered. A single item has the form
+    /// `ID (item 2 of 5 at DESTINATION)`.
     #[serde(default)]
     pub removed: Vec<String>,
     /// The retry's maximum number of events per second, or 0 for no limit.

@@ -3,7 +3,8 @@
 
 pub(crate) mod filter;
 mod removals;
-mod report;
+pub(crate) mod report;
+mod skip;
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use serde::{Deserialize, Serialize};
@@ -16,7 +17,10 @@ use crate::parking::backlog::parked::ParkedScope;
 pub use filter::KeyFilter;
 pub(crate) use removals::RelatedStores;
 use removals::Removals;
+pub(crate) use report::{DetailedReport, SkippedPart};
 pub use report::{Report, Row};
+use skip::ItemSkip;
+pub(crate) use skip::SkipUnit;
 
 /// The number of keys that are examined per page.
 const PAGE: usize = 100;
@@ -107,8 +111,8 @@ impl Command {
         related: &RelatedStores,
         now: u64,
     ) -> Result<Report, ParkingError> {
-        let scope = destination.map_or(ParkedScope::Everything, ParkedScope::Destination);
-        self.page_in(parking, scope, related, now).await
+        let page = self.page_in(parking, scope_of(destination), SkipUnit::Item, related, now);
+        Ok(Box::pin(page).await?.report)
     }
 
     /// Like [`Self::page`], within a scope.
@@ -116,9 +120,10 @@ impl Command {
         &self,
         parking: &impl Parking,
         scope: ParkedScope<'_>,
+        unit: SkipUnit,
         related: &RelatedStores,
         now: u64,
-    ) -> Result<Report, ParkingError> {
+    ) -> Result<DetailedReport, ParkingError> {
         let parking = &ParkedView::new(parking, scope);
         let mut keys = if let Some(group) = &self.which.key {
             vec![(group.clone(), parking.key(group).await?)]
@@ -154,11 +159,19 @@ impl Command {
                 false => report.keys.push(row),
             }
         }
+        // Reads that are no longer polled would keep their connections.
+        drop(rows);
+        let mut plans = Vec::new();
+        if self.what == CommandKind::Skip && unit == SkipUnit::Item {
+            plans = Box::pin(skip::plan(parking, &mut report)).await?;
+        }
         if self.changes() && !report.keys.is_empty() {
-            self.change(parking, &report.keys, related, now).await?;
+            self.change(parking, &report.keys, &plans, related, now)
+                .await?;
             report.changed = true;
         }
-        Ok(report)
+        let skipped = plans.iter().flat_map(ItemSkip::parts).collect();
+        Ok(DetailedReport { report, skipped })
     }
 
     /// Returns a key's report row, or `None` if the command does not select the key.
@@ -213,7 +226,7 @@ impl Command {
 
     /// Returns whether `skip` must leave this key unchanged, because its first event is not the one selected by `id`
     /// or, without an id, has not failed. This makes it safe to run `skip` twice.
-    fn spares(&self, row: &Row) -> bool {
+    pub(crate) fn spares(&self, row: &Row) -> bool {
         self.what == CommandKind::Skip
             && self
                 .id
@@ -225,11 +238,15 @@ impl Command {
         &self,
         parking: &ParkedView<'_, impl Parking>,
         rows: &[Row],
+        plans: &[ItemSkip],
         related: &RelatedStores,
         now: u64,
     ) -> Result<(), ParkingError> {
         let (mut change, mut removals) = (Change::new(self, now), Removals::new(self, related));
         for row in rows {
+            if plans.iter().any(|plan| plan.is_for(row)) {
+                continue;
+            }
             if self.what == CommandKind::Skip {
                 let copies = parking.located_events(&row.key, None, 1).await?.into_iter();
                 removals.add(copies.filter(|(_, parked)| parked.event.sequence == row.sequence));
@@ -254,6 +271,9 @@ impl Command {
         if !change.steps.is_empty() {
             parking.change(&change).await?;
             removals.record(parking.parking).await;
+        }
+        if !plans.is_empty() {
+            Box::pin(skip::apply(self, plans, parking, related, now)).await?;
         }
         tracing::warn!(who = self.who, what = ?self.what, keys = rows.len(), "an operator changed the parked events");
         Ok(())
@@ -296,6 +316,11 @@ impl Command {
         }
         Ok(())
     }
+}
+
+/// Returns the scope of a command that may be limited to one destination.
+pub(crate) fn scope_of(destination: Option<&str>) -> ParkedScope<'_> {
+    destination.map_or(ParkedScope::Everything, ParkedScope::Destination)
 }
 
 /// Former name of [`KeyFilter`].

@@ -3,11 +3,14 @@
 //! After each item but the last, a digest of the items sent so far is stored as a progress record under a key of its own.
 //! If a later attempt produces other items, it starts again with the first. The record is deleted only after the event's
 //! delivery has been recorded, so a crash repeats one item at most.
+//!
+//! A failure adds the item's mark to that record, so that `parked skip` can have later attempts leave out exactly that item.
 
 use std::collections::HashSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use data_encoding::BASE64;
+use hookgate_history::{Step, StepKind};
 use hookgate_message::Received;
 use ring::digest::{Context, SHA256};
 
@@ -15,7 +18,9 @@ use super::{Processor, WorkLease};
 use crate::destination::Deliver;
 use crate::event::Event;
 use crate::outcome::{Counting, FailedAttempt, ResponseCapture};
-use crate::parking::items::{log_deletion, progress_key};
+use crate::parking::items::{
+    ItemPosition, finished_digest, log_deletion, progress_key, skipped_key,
+};
 use crate::parking::{Parking, ParkingError};
 use crate::reshape::Items;
 use crate::reshape::input::InputCache;
@@ -32,7 +37,7 @@ pub(crate) struct ItemBatch<'a, D> {
     pub replay: Option<u64>,
 }
 
-/// The keys of the progress records whose last item has been sent. Knowing them saves other events a call to the store.
+/// The keys of the records of the batches whose last item has been sent. Knowing them saves other events a call to the store.
 #[derive(Default)]
 pub(crate) struct SentBatches(Mutex<HashSet<String>>);
 
@@ -41,12 +46,17 @@ impl SentBatches {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn take(&self, destination: &str, event: &Event) -> Option<String> {
+    fn take(&self, destination: &str, event: &Event) -> Vec<String> {
         let mut keys = self.lock();
         if keys.is_empty() {
-            return None;
+            return Vec::new();
         }
-        keys.take(&progress_key(None, destination, event.known_by()))
+        let effect = event.known_by();
+        let own = [
+            skipped_key(destination, effect),
+            progress_key(None, destination, effect),
+        ];
+        own.into_iter().filter(|key| keys.remove(key)).collect()
     }
 }
 
@@ -67,7 +77,88 @@ fn digests(items: &Items) -> Vec<String> {
     }
 }
 
+/// Returns the mark that identifies an item by its position, id and body.
+fn mark(position: ItemPosition, item: &Received<'_>) -> String {
+    let mut digest = Context::new(&SHA256);
+    digest.update(&(item.id.len() as u64).to_be_bytes());
+    digest.update(item.id.as_bytes());
+    digest.update(&item.body);
+    position.mark(&BASE64.encode(digest.finish().as_ref()))
+}
+
+/// The stored records of a batch at the start of an attempt. A single item has none.
+#[derive(Default)]
+struct BatchState {
+    /// The key of the progress record.
+    key: Option<String>,
+    digests: Vec<String>,
+    progress: Vec<String>,
+    skipped: Vec<String>,
+}
+
+impl BatchState {
+    /// Returns the index at which the attempt starts. The last item never counts as finished.
+    fn first(&self) -> usize {
+        self.digests
+            .iter()
+            .position(|digest| self.progress.contains(digest))
+            .map_or(0, |sent| (sent + 1).min(self.digests.len() - 1))
+    }
+
+    fn digest_before(&self, position: ItemPosition) -> Option<&String> {
+        self.digests.get(position.number.checked_sub(2)?)
+    }
+
+    fn is_skipped(&self, position: ItemPosition, item: &Received<'_>) -> bool {
+        if position.mark_in(&self.skipped).is_none() {
+            return false;
+        }
+        let before = self.digest_before(position).map_or("", String::as_str);
+        let marks = [
+            mark(position, item),
+            position.mark(before),
+            position.mark(""),
+        ];
+        marks.iter().any(|mark| self.skipped.contains(mark))
+    }
+
+    /// Returns the progress record after an item has failed, unless it is unchanged.
+    fn after_failure(&self, position: ItemPosition, item: &Received<'_>) -> Option<Vec<String>> {
+        let finished = self
+            .digest_before(position)
+            .or_else(|| finished_digest(&self.progress));
+        let values = finished.cloned().into_iter();
+        let progress: Vec<_> = values.chain([mark(position, item)]).collect();
+        (progress != self.progress).then_some(progress)
+    }
+}
+
 impl<D: Deliver, P: Parking> Processor<D, P> {
+    async fn batch_state(
+        &self,
+        batch: &ItemBatch<'_, D>,
+        event: &Received<'_>,
+        hold: &impl WorkLease,
+    ) -> Result<BatchState, ParkingError> {
+        let mut state = BatchState {
+            digests: digests(batch.items),
+            ..BatchState::default()
+        };
+        if state.digests.is_empty() {
+            return Ok(state);
+        }
+        let key = progress_key(batch.replay, batch.name, &event.effect());
+        state.progress =
+            Box::pin(self.insist(event.group, hold, || self.parking.done(&key))).await?;
+        state.key = Some(key);
+        if batch.replay.is_none() {
+            let key = skipped_key(batch.name, &event.effect());
+            state.skipped =
+                Box::pin(self.insist(event.group, hold, || self.parking.done(&key))).await?;
+        }
+        Ok(state)
+    }
+
     /// Returns `None` if a shutdown, a pause, a reload or a lost lease has interrupted the attempt.
     pub(crate) async fn send_items(
         &self,
@@ -83,37 +174,28 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
             cache,
             replay,
         } = batch;
-        let (destination, reshaper, digests) = (
-            &active.destination,
-            active.declaration.reshaper.as_ref()?,
-            digests(items),
-        );
-        let key = (!digests.is_empty()).then(|| progress_key(replay, name, &event.effect()));
-        let (mut first, mut is_restarted) = (0, false);
-        if let Some(key) = &key {
-            let stored = Box::pin(self.insist(event.group, hold, || self.parking.done(key)))
-                .await
-                .ok()?;
-            // The last item is always sent, so that the attempt has a result.
-            first = digests
-                .iter()
-                .position(|digest| stored.contains(digest))
-                .map_or(0, |sent| sent + 1)
-                .min(items.len() - 1);
-            is_restarted = first == 0 && !stored.is_empty();
-        }
+        let destination = &active.destination;
+        let reshaper = active.declaration.reshaper.as_ref()?;
+        let state = self.batch_state(&batch, event, hold).await.ok()?;
+        let first = state.first();
+        let is_restarted = first == 0 && finished_digest(&state.progress).is_some();
+        let mut has_sent = false;
         for index in first..items.len() {
             let item = items.event(event, index);
+            let position = items.position(index);
+            if state.is_skipped(position, &item) {
+                continue;
+            }
             *response = ResponseCapture::new(response.wants_body);
             let rendered = hold.over().run_until_cancelled(async {
-                if let Some(pace) = destination.call.pace().filter(|_| index > first) {
+                if let Some(pace) = destination.call.pace().filter(|_| has_sent) {
                     pace.next_request().await;
                 }
                 reshaper.render(items, &item, cache).await
             });
             let sent = match rendered.await? {
                 Ok(_) if destination.breaker.is_paused() || !hold.lasts().await => return None,
-                Ok(_) if index > first && !self.is_current(name, active) => return None,
+                Ok(_) if has_sent && !self.is_current(name, active) => return None,
                 Ok(rendered) => {
                     destination
                         .send(&rendered.event(&item), &rendered.head, response)
@@ -122,17 +204,33 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
                 Err(failed) => Err(failed),
             };
             if let Err(mut failed) = sent {
-                if index > first && !is_restarted {
+                if has_sent && !is_restarted {
                     (failed.has_advanced, failed.counting) = (true, Counting::Never);
+                }
+                if let Some(key) = state.key.as_ref().filter(|_| replay.is_none())
+                    && let Some(progress) = state.after_failure(position, &item)
+                    && hold.lasts().await
+                {
+                    let store = || self.store_items(key, &progress);
+                    Box::pin(self.insist(event.group, hold, store)).await.ok()?;
                 }
                 return Some(Err(items.locate(failed, index)));
             }
-            if let Some(key) = key.as_ref().filter(|_| index + 1 < items.len()) {
-                let store = || self.store_items(key, &digests[index..=index]);
+            has_sent = true;
+            if let Some(key) = state.key.as_ref().filter(|_| index + 1 < items.len()) {
+                let store = || self.store_items(key, &state.digests[index..=index]);
                 Box::pin(self.insist(event.group, hold, store)).await.ok()?;
             }
         }
-        match key {
+        if !state.skipped.is_empty() {
+            let key = skipped_key(name, &event.effect());
+            self.sent_batches.lock().insert(key);
+            if !has_sent {
+                response.is_unsent = true;
+                self.record_unsent(&batch, &state, event);
+            }
+        }
+        match state.key {
             // A replay job records its outcomes later, in the history.
             Some(key) if replay.is_some() => self.delete_items(&key).await,
             Some(key) => _ = self.sent_batches.lock().insert(key),
@@ -141,9 +239,28 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         Some(Ok(()))
     }
 
-    /// Deletes the progress of a batch that has been sent to a destination. The event's delivery there must have been recorded.
+    /// Records the end of a batch that needed no further request, because all of its remaining items were skipped.
+    fn record_unsent(&self, batch: &ItemBatch<'_, D>, state: &BatchState, event: &Received<'_>) {
+        let history = &self.telemetry.history.0;
+        if !history.is_enabled() {
+            return;
+        }
+        let items = batch.items;
+        let is_skipped =
+            |index| state.is_skipped(items.position(index), &items.event(event, index));
+        let (kind, detail) = if (0..items.len()).all(is_skipped) {
+            (StepKind::Dropped, "an operator skipped all of its items")
+        } else {
+            (StepKind::Delivered, "without the skipped items")
+        };
+        let mut step = Step::new(kind, batch.name, detail);
+        step.is_owned = batch.active.declaration.is_owned;
+        history.step(event, step);
+    }
+
+    /// Deletes the records of a batch that has been sent to a destination. The event's delivery there must have been recorded.
     pub(super) async fn finish_items(&self, event: &Event, destination: &str) {
-        if let Some(key) = self.sent_batches.take(destination, event) {
+        for key in self.sent_batches.take(destination, event) {
             self.delete_items(&key).await;
         }
     }

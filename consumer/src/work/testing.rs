@@ -11,12 +11,15 @@ use crate::outcome::Failure;
 use crate::parking::file::FileParking;
 use crate::routing::Declaration;
 
-/// Records the ids of the events that it receives.
+/// Records the ids of the events that it accepts. Rejects the body `reject: ERROR` with that error.
 #[derive(Default)]
 pub(crate) struct Recorder(pub Mutex<Vec<String>>);
 
 impl Deliver for Recorder {
     async fn deliver(&self, event: &Received<'_>) -> Result<(), Failure> {
+        if let Some(error) = event.body.strip_prefix(b"reject: ") {
+            return Err(Failure::Permanent(String::from_utf8_lossy(error).into()));
+        }
         self.0.lock().unwrap().push(event.id.to_owned());
         Ok(())
     }

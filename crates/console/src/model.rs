@@ -263,6 +263,8 @@ pub(crate) struct ParkedKey {
     pub since: Timestamp,
     pub count: u64,
     pub events: Vec<ParkedEvent>,
+    #[serde(default)]
+    pub skipped_items: Vec<IgnoredAny>,
 }
 
 #[derive(Deserialize)]

@@ -1,6 +1,7 @@
 //! Prints parked keys, events and audit records in human-readable form. Control characters in text from senders,
 //! destinations and operators are escaped.
 
+use std::collections::HashSet;
 use std::io::{self, BufWriter, IsTerminal as _, Write};
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -12,7 +13,7 @@ use serde::Serialize;
 use super::payload;
 use crate::cli::{CommandError, failed};
 use crate::parking::ParkedEvent;
-use crate::parking::command::{Audit, Command, CommandKind, Report, Row};
+use crate::parking::command::{Audit, Command, CommandKind, Report, Row, SkippedPart};
 
 const TITLES: [&str; 8] = [
     "KEY",
@@ -64,13 +65,47 @@ fn quoted(key: &str) -> String {
     format!("'{}'", line(key).replace('\'', r"'\''"))
 }
 
-pub(super) fn report(command: &Command, report: &Report, out: &mut dyn Write) -> io::Result<()> {
+fn skipped_part(part: &SkippedPart, is_dry_run: bool, out: &mut dyn Write) -> io::Result<()> {
+    let verb = if is_dry_run { "would skip" } else { "skipped" };
+    let event = format!(
+        "event {} of {} at {}",
+        line(&part.id),
+        line(&part.key),
+        line(part.destination.as_deref().unwrap_or("all destinations"))
+    );
+    match part.item {
+        Some(item) => writeln!(
+            out,
+            "{verb} only {item} in {event}; its other items are kept"
+        ),
+        None => writeln!(out, "{verb} the whole {event}"),
+    }
+}
+
+/// Returns the number of keys in which `skip` removes only items.
+fn keys_losing_no_event(skipped: &[SkippedPart]) -> u64 {
+    let mut keys: HashSet<_> = skipped.iter().map(|part| part.key.as_str()).collect();
+    for part in skipped.iter().filter(|part| part.item.is_none()) {
+        keys.remove(part.key.as_str());
+    }
+    keys.len() as u64
+}
+
+pub(super) fn report(
+    command: &Command,
+    report: &Report,
+    skipped: &[SkippedPart],
+    out: &mut dyn Write,
+) -> io::Result<()> {
     match command.what {
         CommandKind::Show => report
             .keys
             .iter()
             .try_for_each(|row| key(row, command, out))?,
         _ => table(&report.keys, out)?,
+    }
+    for part in skipped {
+        skipped_part(part, command.dry_run, out)?;
     }
     let keys = report.keys.len() as u64;
     write!(out, "{}", count(keys, "key"))?;
@@ -79,7 +114,7 @@ pub(super) fn report(command: &Command, report: &Report, out: &mut dyn Write) ->
     }
     if command.dry_run {
         let (events, verb) = match command.what {
-            CommandKind::Skip => (keys, "be removed"),
+            CommandKind::Skip => (keys - keys_losing_no_event(skipped), "be removed"),
             CommandKind::Drop => (report.events(), "be removed"),
             CommandKind::Retry | CommandKind::Replay => (report.events(), "be sent"),
             CommandKind::Stop | CommandKind::List | CommandKind::Show => {

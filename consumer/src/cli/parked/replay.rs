@@ -16,7 +16,7 @@ use crate::cli::source::WorkerLocator;
 use crate::cli::{CommandError, failed, runtime};
 use crate::history::WorkerHistory;
 use crate::parking::KeyState;
-use crate::parking::command::{Command, CommandKind, Report, Row};
+use crate::parking::command::{Command, CommandKind, Report, Row, SkipUnit};
 use crate::program;
 
 /// The interval for polling the keys that are being replayed.
@@ -70,7 +70,8 @@ impl<L: WorkerLocator> ReplayCommand<L> {
                 return Err(failed("no worker is running here\n\
                     hint: start the worker first, or use `parked retry`, which does not need a running worker"));
             }
-            let report = store.run((&command, which.destination.as_deref()), &WorkerHistory::default(), err).await?;
+            let selected = (&command, which.destination.as_deref());
+            let report = store.run(selected, SkipUnit::Item, &WorkerHistory::default(), err).await?.report;
             let failed = match report.changed {
                 true => watch(&store, which, &report, err).await?,
                 false => Vec::new(),
@@ -83,7 +84,7 @@ impl<L: WorkerLocator> ReplayCommand<L> {
         );
         print::to(out, |out| match (common.json, replayed.report.changed) {
             (true, _) => print::json(&replayed, out),
-            (false, false) => print::report(&command, &replayed.report, out),
+            (false, false) => print::report(&command, &replayed.report, &[], out),
             (false, true) => {
                 print::table(&replayed.failed, out)?;
                 writeln!(out, "{} of {} unparked", keys - again, count(keys, "key"))
@@ -128,6 +129,7 @@ async fn watch(
             .page(
                 &list,
                 which.destination.as_deref(),
+                SkipUnit::Item,
                 &WorkerHistory::default(),
             )
             .await
@@ -141,8 +143,8 @@ async fn watch(
                 )
             })?;
         // Workers retry keys in name order, so progress happens on the first page that has an unfinished key.
-        let next = page.next.clone();
-        match settle(&mut left, page, &mut failed) {
+        let next = page.report.next.clone();
+        match settle(&mut left, page.report, &mut failed) {
             true => list.after = next,
             false => sleep(POLL).await,
         }

@@ -17,7 +17,9 @@ use crate::clock::wall_ms;
 use crate::config::admin::AdminEndpoint;
 use crate::history::WorkerHistory;
 use crate::parking::any::AnyParking;
-use crate::parking::command::{Audit, Command, RelatedStores, Report};
+use crate::parking::command::{
+    Audit, Command, CommandKind, DetailedReport, RelatedStores, SkipUnit, scope_of,
+};
 use crate::parking::file::FileParking;
 use crate::parking::{Parking as _, ParkingError};
 use crate::worker::ParkingSettings;
@@ -59,24 +61,33 @@ impl ParkingAccess {
         &self,
         command: &Command,
         destination: Option<&str>,
+        unit: SkipUnit,
         history: &WorkerHistory,
-    ) -> Result<Report, CommandError> {
-        match (self, destination) {
+    ) -> Result<DetailedReport, CommandError> {
+        let report = match (self, destination) {
             (Self::Store(parking), _) => {
                 let related = RelatedStores {
                     history: history.clone(),
                     kept: None,
                 };
-                Box::pin(command.page_at(parking, destination, &related, wall_ms()))
-                    .await
-                    .map_err(failed)
+                let scope = scope_of(destination);
+                let page = Box::pin(command.page_in(parking, scope, unit, &related, wall_ms()));
+                return page.await.map_err(failed);
             }
-            (Self::Worker(worker), None) => post(worker, "/parked/page", command).await,
+            // An older worker, which would remove all items of a split event, rejects this path.
+            (Self::Worker(worker), _) if command.what == CommandKind::Skip => {
+                return post(worker, "/parked/skip-page", &(destination, unit, command)).await;
+            }
+            (Self::Worker(worker), None) => post(worker, "/parked/page", command).await?,
             // An older worker would ignore an additional field, and change the events of all destinations.
             (Self::Worker(worker), Some(name)) => {
-                post(worker, "/parked/destination-page", &(name, command)).await
+                post(worker, "/parked/destination-page", &(name, command)).await?
             }
-        }
+        };
+        Ok(DetailedReport {
+            report,
+            skipped: Vec::new(),
+        })
     }
 
     pub async fn audit(&self, limit: usize) -> Result<Vec<Audit>, CommandError> {
@@ -90,20 +101,29 @@ impl ParkingAccess {
     pub async fn run(
         &self,
         (command, destination): (&Command, Option<&str>),
+        unit: SkipUnit,
         history: &WorkerHistory,
         err: &mut dyn Write,
-    ) -> Result<Report, CommandError> {
-        let (mut report, mut rest, began) = (Report::default(), command.clone(), Instant::now());
+    ) -> Result<DetailedReport, CommandError> {
+        let mut all = DetailedReport::default();
+        let mut rest = command.clone();
+        let began = Instant::now();
         let mut ticks = interval_at(began + PROGRESS, PROGRESS);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
         loop {
-            let so_far = count(report.keys.len() as u64, "key");
+            let so_far = count(all.report.keys.len() as u64, "key");
             let tell = || {
                 let _ = writeln!(err, "{so_far} after {} s", began.elapsed().as_secs());
             };
-            match telling(self.page(&rest, destination, history), &mut ticks, tell).await {
-                Ok(page) => report.extend(page),
-                Err((code, what)) if report.changed => {
+            match telling(
+                self.page(&rest, destination, unit, history),
+                &mut ticks,
+                tell,
+            )
+            .await
+            {
+                Ok(page) => all.extend(page),
+                Err((code, what)) if all.report.changed => {
                     return Err((
                         code,
                         format!(
@@ -114,12 +134,12 @@ impl ParkingAccess {
                 }
                 Err(refusal) => return Err(refusal),
             }
-            rest.after.clone_from(&report.next);
+            rest.after.clone_from(&all.report.next);
             rest.limit = command
                 .limit
-                .map(|limit| limit.saturating_sub(report.keys.len()));
+                .map(|limit| limit.saturating_sub(all.report.keys.len()));
             if rest.after.is_none() || rest.limit == Some(0) {
-                return Ok(report);
+                return Ok(all);
             }
         }
     }

@@ -20,6 +20,12 @@ pub(crate) struct RelatedStores {
     pub kept: Option<Arc<KeptBodies>>,
 }
 
+/// Returns the history's description of a removal.
+pub(super) fn removal_reason(command: &Command) -> String {
+    let separator = if command.reason.is_empty() { "" } else { ": " };
+    format!("removed by {}{separator}{}", command.who, command.reason)
+}
+
 /// The events of a change that has yet to be applied, each with its destination.
 pub(super) struct Removals<'a> {
     related: &'a RelatedStores,
@@ -31,10 +37,9 @@ pub(super) struct Removals<'a> {
 
 impl<'a> Removals<'a> {
     pub fn new(command: &Command, related: &'a RelatedStores) -> Self {
-        let separator = if command.reason.is_empty() { "" } else { ": " };
         Self {
             related,
-            reason: format!("removed by {}{separator}{}", command.who, command.reason),
+            reason: removal_reason(command),
             events: Vec::new(),
             failed: Vec::new(),
         }

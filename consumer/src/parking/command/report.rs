@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::parking::items::ItemPosition;
 use crate::parking::{Key, KeyState, ParkedEvent};
 
 /// The keys that a command selected, in their state before the command ran.
@@ -13,7 +14,8 @@ pub struct Report {
     pub changed: bool,
     /// The last key that was examined, if more keys follow. Pass it as `after` to get the next page.
     pub next: Option<String>,
-    /// The keys that `skip` did not change, because their first event had not failed or did not have the given id.
+    /// The keys that `skip` did not change, because their first event had not failed or did not have the given id,
+    /// or because its failed item had already been skipped.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub spared: Vec<Row>,
 }
@@ -31,6 +33,37 @@ impl Report {
     pub fn events(&self) -> u64 {
         self.keys.iter().map(|row| row.events).sum()
     }
+}
+
+/// A [`Report`] with the details of skipped items.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct DetailedReport {
+    /// The selected keys.
+    #[serde(flatten)]
+    pub report: Report,
+    /// The parts that `skip` removed from events with a failed item. Any other selected key lost its whole first event.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub skipped: Vec<SkippedPart>,
+}
+
+impl DetailedReport {
+    pub(crate) fn extend(&mut self, page: Self) {
+        self.report.extend(page.report);
+        self.skipped.extend(page.skipped);
+    }
+}
+
+/// The part of an event that `skip` removed at one destination.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct SkippedPart {
+    /// The key's name.
+    pub key: String,
+    /// The event's id.
+    pub id: String,
+    /// The destination, or `None` for a copy of the event that was parked for all destinations.
+    pub destination: Option<String>,
+    /// The item, or `None` if the event failed as a whole at this destination.
+    pub item: Option<ItemPosition>,
 }
 
 /// A summary of a parked key and its first event.

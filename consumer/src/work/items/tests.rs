@@ -1,5 +1,7 @@
 //! Tests how a batch is interrupted and resumed, and when its progress is deleted.
 
+mod skip;
+
 use std::sync::Arc;
 
 use hookgate_template::Input;
@@ -29,8 +31,12 @@ impl Program for ThreeItems {
 }
 
 fn splitting() -> Declaration {
+    transforming(Arc::new(ThreeItems))
+}
+
+fn transforming(program: Arc<dyn Program>) -> Declaration {
     let transform = Some(Script {
-        program: Arc::new(ThreeItems),
+        program,
         ..Script::invalid_filter()
     });
     Declaration {
@@ -61,6 +67,16 @@ fn event() -> Event {
 
 /// Makes one attempt, and returns the ids that it has sent. `lasts` is called as each item starts, with the number sent so far.
 async fn attempt(work: &TestProcessor, lasts: impl Fn(usize) -> bool + Sync) -> Vec<String> {
+    let (sent, result) = send(work, lasts).await;
+    assert_eq!(result.is_some(), sent.iter().any(|id| id == "e_2"));
+    sent
+}
+
+/// Like [`attempt`], and also returns the result.
+async fn send(
+    work: &TestProcessor,
+    lasts: impl Fn(usize) -> bool + Sync,
+) -> (Vec<String>, Option<Result<(), FailedAttempt>>) {
     let (message, current) = (event().whole(), work.routing.load_full());
     let (received, active) = (
         Received::read(&message).unwrap(),
@@ -82,8 +98,7 @@ async fn attempt(work: &TestProcessor, lasts: impl Fn(usize) -> bool + Sync) -> 
     });
     let result = Box::pin(work.send_items(batch, &received, &lease, &mut response)).await;
     let sent = std::mem::take(&mut *seen.lock().unwrap());
-    assert_eq!(result.is_some(), sent.iter().any(|id| id == "e_2"));
-    sent
+    (sent, result)
 }
 
 async fn has_progress(work: &TestProcessor) -> bool {

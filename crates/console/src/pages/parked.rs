@@ -74,7 +74,7 @@ fn actions(visit: &Visit, key: &ParkedKey) -> Markup {
     );
     html! {
         (confirmation("Drop", &question, button("drop", "Drop all events", "danger")))
-        (confirmation("Skip", "Remove the event that failed without delivering it, and retry the others?", button("skip", "Skip the event", "danger")))
+        (confirmation("Skip", "Remove the event that failed without delivering it, and retry the others? If one item of a split event failed, only that item is removed.", button("skip", "Skip the event", "danger")))
         @if key.retrying { (button("stop", "Stop retrying", "")) } @else { (button("retry", "Retry", "primary")) }
     }
 }
@@ -94,6 +94,9 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
         div data-refresh=[key.is_some_and(|key| key.retrying).then_some(1)] data-reload {
             @if visit.fields.get("unchanged").is_some() {
                 (notice("warn", "nothing was changed", Some("someone else may have been first, or these events are not yours to remove")))
+            }
+            @if visit.fields.get("item").is_some() {
+                (notice("warn", "the failed item was skipped", Some("the other items of its event are delivered in order")))
             }
             @if let Some(key) = key {
                 dl.card.facts {
@@ -123,10 +126,10 @@ pub(crate) async fn change(visit: Arc<Visit>) -> Result<Reply> {
     let key = chosen_key(&visit)?;
     let change = json!({ "action": visit.fields.get("action"), "filter": { "key": key } });
     let changed: List<ParkedKey> = visit.post("/parked", &change).await?;
-    let note = if changed.items.is_empty() {
-        "&unchanged=1"
-    } else {
-        ""
+    let note = match changed.items.first() {
+        None => "&unchanged=1",
+        Some(key) if key.skipped_items.is_empty() => "",
+        Some(_) => "&item=1",
     };
     Ok(Reply::Redirect(
         visit.link(&with_query("/parked/key", &[("key", key)])) + note,

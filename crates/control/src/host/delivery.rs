@@ -94,7 +94,8 @@ pub struct TestResult {
 }
 
 /// A change to parked keys. `retry` delivers a key's events in order, and `stop` ends a retry. `skip` removes the event that
-/// failed and retries the others, and `drop` removes all of them.
+/// failed and retries the others, and `drop` removes all of them. If one item of a split event has failed, `skip` removes
+/// only that item.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 #[expect(
@@ -165,6 +166,20 @@ pub struct ParkedKey {
     pub source: String,
     /// Its first events, in order. Only a request for one key returns more than one, or their bodies.
     pub events: Vec<ParkedEvent>,
+    /// The items that `skip` has removed from the first event. Their destinations still get its other items.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub skipped_items: Vec<SkippedItem>,
+}
+
+/// One item of an event that a transform has split.
+#[derive(Debug, Clone, Serialize, ToSchema)]
+pub struct SkippedItem {
+    /// The destination at which the item failed.
+    pub destination: String,
+    /// The item's number, starting at 1.
+    pub number: usize,
+    /// The number of items of the event.
+    pub count: usize,
 }
 
 /// An event of a parked key.

@@ -8,13 +8,15 @@ use async_trait::async_trait;
 use data_encoding::BASE64;
 use hookgate_consumer::event::Event;
 use hookgate_consumer::hosted::preview::Audience;
-use hookgate_consumer::hosted::{ParkingHandle, SampleResult, StoredDestination};
+use hookgate_consumer::hosted::{
+    DetailedReport, ParkingHandle, SampleResult, SkippedPart, StoredDestination,
+};
 use hookgate_consumer::parking::command::{Command, CommandKind, KeyFilter, Row};
 use hookgate_consumer::parking::{self, KeyState, ParkingError};
 use hookgate_control::{
     DeliveryError, DeliveryHost, DestinationStatus, EventPreview, ParkedAction, ParkedEvent,
-    ParkedKey, ParkedPage, ParkedRequest, PreviewInput, QueueStatus, TenantConfig, TestResult,
-    Timestamp,
+    ParkedKey, ParkedPage, ParkedRequest, PreviewInput, QueueStatus, SkippedItem, TenantConfig,
+    TestResult, Timestamp,
 };
 use hookgate_process::clock::millis;
 
@@ -85,7 +87,18 @@ fn parked_event(parking::ParkedEvent { event, failed, .. }: parking::ParkedEvent
     }
 }
 
-fn parked_key(row: Row) -> ParkedKey {
+fn skipped_item(part: &SkippedPart) -> Option<SkippedItem> {
+    let item = part.item?;
+    Some(SkippedItem {
+        destination: part.destination.clone()?,
+        number: item.number,
+        count: item.count,
+    })
+}
+
+fn parked_key(row: Row, skipped: &[SkippedPart]) -> ParkedKey {
+    let own = skipped.iter().filter(|part| part.key == row.key);
+    let skipped_items = own.filter_map(skipped_item).collect();
     let mut events: Vec<_> = row.all.into_iter().map(parked_event).collect();
     if events.is_empty() {
         events.push(ParkedEvent {
@@ -113,6 +126,7 @@ fn parked_key(row: Row) -> ParkedKey {
         tenant: tenant.to_owned(),
         source: source.to_owned(),
         events,
+        skipped_items,
     }
 }
 
@@ -244,9 +258,10 @@ impl DeliveryHost for TenantHost {
                     .await
             }
         };
-        let report = report.map_err(failed)?;
+        let DetailedReport { report, skipped } = report.map_err(failed)?;
+        let rows = report.keys.into_iter();
         Ok(ParkedPage {
-            items: report.keys.into_iter().map(parked_key).collect(),
+            items: rows.map(|row| parked_key(row, &skipped)).collect(),
             next: report.next,
         })
     }
