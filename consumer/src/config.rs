@@ -21,6 +21,7 @@ mod reference;
 mod relay;
 pub(crate) mod reloadable;
 mod reshape;
+mod route_change;
 mod routes;
 pub(crate) mod sections;
 pub(crate) mod tenant;

@@ -69,6 +69,16 @@ impl ParkingHandle {
         Ok(counts)
     }
 
+    /// Returns the number of a tenant's waiting events by destination.
+    pub async fn tenant_backlogs(
+        &self,
+        tenant: &str,
+    ) -> Result<BTreeMap<String, u64>, ParkingError> {
+        let totals = self.0.backlog_store().overview().await?.totals;
+        let own = totals.into_iter().filter(|((_, owner), _)| owner == tenant);
+        Ok(own.map(|((name, _), events)| (name, events)).collect())
+    }
+
     /// Records that a source has begun or ceased to reject deliveries, for a worker to report. Returns `false` if the call is
     /// to be repeated later.
     pub async fn report_source(

@@ -13,6 +13,7 @@ mod plugins;
 mod portal;
 mod replays;
 mod reply;
+mod route_change;
 mod schema;
 mod scoped;
 mod sign_in;
@@ -45,6 +46,9 @@ use state::ApiState;
 
 /// The body of a response.
 pub type ApiBody = Body;
+
+/// The header in which a response without a body has its warnings, as a JSON array.
+pub const WARNINGS_HEADER: &str = "hookgate-warnings";
 
 /// The start of every path.
 const PREFIX: &str = "/api/v1";

@@ -38,7 +38,7 @@ mod tests;
 mod time;
 
 pub use access::{Actor, Role};
-pub use api::{Api, ApiBody, SignIn, openapi};
+pub use api::{Api, ApiBody, SignIn, WARNINGS_HEADER, openapi};
 pub use error::ControlError;
 pub use follower::{Deletion, Follower};
 pub use hookgate_sql::Location;

@@ -1,5 +1,6 @@
 //! Reads a tenant that the management API defines, with the code that reads the tenants of the file.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::mem::take;
 use std::path::Path;
@@ -89,6 +90,19 @@ impl LoadedConfig {
             .worker
             .sections
             .previewer(tenant, delivery, audience)
+    }
+
+    /// Returns the destinations at which a change to a tenant may park waiting events. This method blocks.
+    pub fn destinations_losing_routes(
+        &self,
+        before: &TenantConfig,
+        after: &TenantConfig,
+    ) -> BTreeSet<String> {
+        self.settings.worker.sections.destinations_losing_routes(
+            &after.name,
+            self.api_tenant(before).delivery,
+            self.api_tenant(after).delivery,
+        )
     }
 
     /// Builds a tenant's destinations and routes, and adds their problems to its own.

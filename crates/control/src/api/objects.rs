@@ -13,11 +13,13 @@ use utoipa_axum::routes;
 
 use super::extract::{DryRun, JsonBody, Preconditions};
 use super::reply;
+use super::route_change::change_route;
 use super::state::ApiState;
 use crate::access::Actor;
 use crate::model::destination::DestinationSettings;
 use crate::model::route::RouteSettings;
 use crate::model::source::SourceSettings;
+use crate::operations::Control;
 use crate::operations::call::{Call, ManagedBy, Outcome};
 use crate::operations::objects::TenantObject as _;
 use crate::operations::secrets::Rotation;
@@ -122,8 +124,13 @@ macro_rules! object_routes {
             JsonBody(settings): JsonBody<$settings>,
         ) -> ApiResult<Response> {
             let (key, plugin) = (name.clone(), settings.plugin().map(str::to_owned));
-            let change = state.change_with_plugin(call, &tenant, plugin, move |control, call, tenant| control.put_object(call, tenant, &key, &settings));
-            let outcome = change.await?;
+            let route = settings.as_route().cloned();
+            let operation = move |control: &Control, call: &Call, tenant: &str| control.put_object(call, tenant, &key, &settings);
+            let outcome = if $settings::IS_ROUTE {
+                Box::pin(change_route(&state, call, &tenant, name.clone(), route, operation)).await?
+            } else {
+                state.change_with_plugin(call, &tenant, plugin, operation).await?
+            };
             Ok(reply::object(outcome, |outcome| $view::of(&state, tenant, name, outcome)))
         }
 
@@ -131,11 +138,20 @@ macro_rules! object_routes {
         #[utoipa::path(
             delete, path = $item, tag = $tag,
             params(("tenant" = String, Path), ("name" = String, Path), DryRun, Preconditions),
-            responses((status = NO_CONTENT, description = "The object has been deleted")),
+            responses((
+                status = NO_CONTENT, description = "The object has been deleted",
+                headers(("Hookgate-Warnings" = String, description = "The warnings as a JSON array of `Finding`, if there are any"))
+            )),
         )]
-        async fn $delete(State(state): State<Arc<ApiState>>, Path((tenant, name)): Path<(String, String)>, call: Call) -> ApiResult<StatusCode> {
-            state.change(call, &tenant, move |control, call, tenant| control.delete_object::<$settings>(call, tenant, &name)).await?;
-            Ok(StatusCode::NO_CONTENT)
+        async fn $delete(State(state): State<Arc<ApiState>>, Path((tenant, name)): Path<(String, String)>, call: Call) -> ApiResult<Response> {
+            let key = name.clone();
+            let operation = move |control: &Control, call: &Call, tenant: &str| control.delete_object::<$settings>(call, tenant, &key);
+            let outcome = if $settings::IS_ROUTE {
+                Box::pin(change_route(&state, call, &tenant, name, None, operation)).await?
+            } else {
+                state.change(call, &tenant, operation).await?
+            };
+            Ok(reply::no_content(&outcome.warnings))
         }
     };
 }

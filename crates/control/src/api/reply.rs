@@ -4,9 +4,10 @@ use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use serde::Serialize;
 
+use super::WARNINGS_HEADER;
 use crate::model::to_json;
 use crate::operations::call::Outcome;
-use crate::problem::ApiError;
+use crate::problem::{ApiError, Finding};
 
 pub(super) fn json(status: StatusCode, body: &impl Serialize) -> Response {
     (
@@ -32,6 +33,17 @@ pub(super) fn object<T, V: Serialize>(
         json(status, &view(outcome)),
     )
         .into_response()
+}
+
+/// Responds with 204, and with any warnings in a header.
+pub(super) fn no_content(warnings: &[Finding]) -> Response {
+    let mut response = StatusCode::NO_CONTENT.into_response();
+    if !warnings.is_empty()
+        && let Ok(value) = HeaderValue::try_from(to_json(&warnings).to_string())
+    {
+        response.headers_mut().insert(WARNINGS_HEADER, value);
+    }
+    response
 }
 
 impl IntoResponse for ApiError {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use axum::http::StatusCode;
 use hookgate_process::clock::SharedClock;
 use hookgate_process::outage::OutageLog;
-use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{Mutex, MutexGuard, OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
@@ -179,13 +179,30 @@ impl ApiState {
         tenant: &str,
         operation: impl FnOnce(&Control, &Call, &str) -> ApiResult<T> + Send + 'static,
     ) -> ApiResult<T> {
-        let (is_dry_run, name) = (call.is_dry_run, tenant.to_owned());
+        let guard = self.lock_tenant(tenant).await?;
+        self.change_locked(guard, call, tenant, operation).await
+    }
+
+    /// Waits until no other request to this process is changing the tenant.
+    pub async fn lock_tenant(&self, tenant: &str) -> ApiResult<MutexGuard<'_, ()>> {
         let lock = &self.locks[usize::from(self.hasher.hash_one(tenant).to_le_bytes()[0])];
-        let turn = turn(lock.lock()).await?;
+        turn(lock.lock()).await
+    }
+
+    /// Like [`Self::change`], with the guard that [`Self::lock_tenant`] has returned.
+    pub async fn change_locked<T: Send + 'static>(
+        self: &Arc<Self>,
+        guard: MutexGuard<'_, ()>,
+        call: Call,
+        tenant: &str,
+        operation: impl FnOnce(&Control, &Call, &str) -> ApiResult<T> + Send + 'static,
+    ) -> ApiResult<T> {
+        let is_dry_run = call.is_dry_run;
+        let name = tenant.to_owned();
         let result = self
             .run(move |control| operation(control, &call, &name))
             .await?;
-        drop(turn);
+        drop(guard);
         if !is_dry_run {
             self.follower
                 .check(Awaited::Tenant(tenant.to_owned()))

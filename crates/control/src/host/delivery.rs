@@ -1,6 +1,6 @@
 //! The interface to the parking store and the destinations. A tenant's destination is named `TENANT/NAME`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
@@ -27,6 +27,16 @@ pub trait DeliveryHost {
 
     /// Returns the destinations that are paused or have a backlog, without `backlog_since`.
     async fn backlogs(&self) -> Result<BTreeMap<String, DestinationStatus>, DeliveryError>;
+
+    /// Returns the number of a tenant's waiting events by destination, without the parked ones.
+    async fn tenant_backlogs(&self, tenant: &str) -> Result<BTreeMap<String, u64>, DeliveryError>;
+
+    /// Returns the destinations at which a change to a tenant's routes may park waiting events. This method blocks.
+    fn destinations_losing_routes(
+        &self,
+        before: &TenantConfig,
+        after: &TenantConfig,
+    ) -> BTreeSet<String>;
 
     /// Returns the latest reading of the queue's depth.
     fn queue(&self) -> QueueStatus;

@@ -140,8 +140,8 @@ impl Control {
         call: &Call,
         tenant: &str,
         name: &str,
-    ) -> ApiResult<()> {
-        let deleted = self.edit(call, tenant, |document| {
+    ) -> ApiResult<Outcome<()>> {
+        self.edit(call, tenant, |document| {
             existing::<T>(call, document, name)?.ok_or_else(|| ApiError::not_found(T::NOUN))?;
             if let Some(route) = T::dependent_route(document, tenant, name) {
                 return Err(ApiError::conflict(format!("the route `{route}` uses this destination\nhint: change or delete the route first")));
@@ -152,8 +152,7 @@ impl Control {
                 audit: self.audit_object::<T>(call, "delete", tenant, name),
                 checked: None,
             })
-        });
-        deleted.map(drop)
+        })
     }
 }
 

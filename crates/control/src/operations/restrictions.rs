@@ -25,6 +25,8 @@ pub(crate) trait TenantObject: Serialize + DeserializeOwned + Clone + Default {
     const ALLOWED: &[&str];
     /// Whether the object needs a worker.
     const DELIVERS: bool = true;
+    /// Whether the object is a route.
+    const IS_ROUTE: bool = false;
 
     fn all(document: &mut TenantDocument) -> &mut BTreeMap<String, Self>;
 
@@ -69,6 +71,11 @@ pub(crate) trait TenantObject: Serialize + DeserializeOwned + Clone + Default {
 
     /// Removes a value that only an admin may give to one of the `ALLOWED` fields. Returns the error for a tenant token.
     fn remove_admin_value(&mut self) -> Option<ApiError> {
+        None
+    }
+
+    /// Returns the object if it is a route.
+    fn as_route(&self) -> Option<&RouteSettings> {
         None
     }
 
@@ -193,6 +200,11 @@ impl TenantObject for DestinationSettings {
 impl TenantObject for RouteSettings {
     const NOUN: &str = "route";
     const ALLOWED: &[&str] = Self::TENANT_FIELDS;
+    const IS_ROUTE: bool = true;
+
+    fn as_route(&self) -> Option<&RouteSettings> {
+        Some(self)
+    }
 
     fn all(document: &mut TenantDocument) -> &mut BTreeMap<String, Self> {
         &mut document.routes

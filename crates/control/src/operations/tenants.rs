@@ -139,7 +139,7 @@ impl Control {
         Ok(Tenant::of(&row.ok_or_else(|| ApiError::not_found("tenant"))?).into_outcome())
     }
 
-    pub(super) fn document(&self, name: &str) -> ApiResult<(TenantDocument, ManagedBy)> {
+    pub fn document(&self, name: &str) -> ApiResult<(TenantDocument, ManagedBy)> {
         match self.host.settings().file_tenants.get(name) {
             Some(document) => Ok((document.clone(), ManagedBy::File)),
             None if name == SYSTEM_TENANT => Ok((TenantDocument::default(), ManagedBy::File)),

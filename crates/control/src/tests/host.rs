@@ -150,6 +150,24 @@ impl DeliveryHost for TestHost {
             .into())
     }
 
+    /// The tenant's name selects the behavior of the parking store.
+    async fn tenant_backlogs(&self, tenant: &str) -> Result<BTreeMap<String, u64>, DeliveryError> {
+        match tenant {
+            "slow" => std::future::pending().await,
+            "failing" => Err(DeliveryError::Store("internal".into())),
+            "idle" => Ok(BTreeMap::new()),
+            _ => Ok([(format!("{tenant}/app"), 12), ("archive".into(), 7)].into()),
+        }
+    }
+
+    fn destinations_losing_routes(
+        &self,
+        _: &TenantConfig,
+        after: &TenantConfig,
+    ) -> BTreeSet<String> {
+        [format!("{}/app", after.name)].into()
+    }
+
     fn queue(&self) -> QueueStatus {
         QueueStatus::default()
     }

@@ -161,3 +161,45 @@ fn a_tenant_of_the_file_is_shown_and_cannot_be_changed() {
         process.admin(line, &json!({}), 409);
     }
 }
+
+#[test]
+fn a_route_change_warns_of_waiting_events_even_if_they_cannot_be_counted() {
+    let site = Site::sqlite();
+    let process = site.start();
+    for (tenant, expected) in [
+        ("acme", Some("up to 12 events for `acme/app`")),
+        ("slow", Some("an unknown number of events for `slow/app`")),
+        (
+            "failing",
+            Some("an unknown number of events for `failing/app`"),
+        ),
+        ("idle", None),
+    ] {
+        let token = process.tenant(tenant);
+        let put = |path: &str, body: &Value, status| {
+            let line = format!("PUT tenants/{tenant}/{path}");
+            process.expect(&token, &line, body, status)["warnings"].take()
+        };
+        put(
+            "destinations/app",
+            &json!({ "url": "https://example.com" }),
+            201,
+        );
+        for status in [201, 200] {
+            assert_eq!(
+                put("routes/all", &json!({ "to": ["app"] }), status),
+                json!([])
+            );
+        }
+        let warnings = put("routes/all?dry_run=true", &json!({ "to": [] }), 200);
+        let message = warnings[0]["message"].as_str();
+        assert_eq!(message.and_then(|text| text.split(": ").nth(1)), expected);
+
+        let line = format!("DELETE tenants/{tenant}/routes/all");
+        let deleted = process.send(&token, &line, &[], "");
+        assert_eq!(deleted.status, 204);
+        let header = deleted.headers.get(WARNINGS_HEADER);
+        let parsed = header.map(|value| serde_json::from_slice::<Value>(value.as_bytes()).unwrap());
+        assert_eq!(parsed, expected.and(Some(warnings)));
+    }
+}

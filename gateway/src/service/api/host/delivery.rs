@@ -1,7 +1,7 @@
 //! Runs the management API's operations on destinations and parked keys. The worker may be another process, with which this
 //! one shares only the parking store.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
 
 use async_trait::async_trait;
@@ -147,6 +147,25 @@ impl DeliveryHost for TenantHost {
         Ok(stored
             .map(|(name, stored)| (name, destination_status(&stored)))
             .collect())
+    }
+
+    async fn tenant_backlogs(&self, tenant: &str) -> Result<BTreeMap<String, u64>, DeliveryError> {
+        self.parking()?
+            .tenant_backlogs(tenant)
+            .await
+            .map_err(failed)
+    }
+
+    fn destinations_losing_routes(
+        &self,
+        before: &TenantConfig,
+        after: &TenantConfig,
+    ) -> BTreeSet<String> {
+        let context = self.context.load_full();
+        context
+            .active
+            .loaded
+            .destinations_losing_routes(before, after)
     }
 
     fn queue(&self) -> QueueStatus {

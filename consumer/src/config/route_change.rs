@@ -1,0 +1,153 @@
+//! Finds the destinations whose backlogs a change of a tenant's routes may leave without a route.
+//!
+//! Only the routes' patterns are compared, because a backlog can have events of any type, and of sources that were deleted.
+
+use std::collections::BTreeSet;
+
+use super::file::Tenant;
+use super::loader::SecretSource;
+use super::routes;
+use super::sections::WorkerSections;
+use crate::route::{Route, fits};
+
+impl WorkerSections {
+    /// Returns the full names of the destinations at which a change to a tenant of the management API may park waiting
+    /// events. This method blocks.
+    pub fn destinations_losing_routes(
+        &self,
+        tenant: &str,
+        before: Tenant,
+        after: Tenant,
+    ) -> BTreeSet<String> {
+        losing_routes(
+            &self.routes_for(tenant, before),
+            &self.routes_for(tenant, after),
+        )
+    }
+
+    /// Returns a tenant's routes, and the global routes that match the tenant.
+    fn routes_for(&self, tenant: &str, mut settings: Tenant) -> Vec<Route> {
+        // Filters do not affect the result, and are expensive to compile.
+        for route in &mut settings.routes {
+            route.when = None;
+        }
+        let own = self.tenant_file(tenant, settings);
+        let mut loader = self.loader(SecretSource::Skip);
+        let mut all = routes::global(&self.file, &mut loader);
+        all.extend(routes::of_tenant(
+            &own,
+            Some(&self.file),
+            tenant,
+            &mut loader,
+        ));
+        all.into_iter()
+            .map(|(_, (route, _))| route)
+            .filter(|route| fits(&route.tenant, tenant))
+            .collect()
+    }
+}
+
+fn losing_routes(before: &[Route], after: &[Route]) -> BTreeSet<String> {
+    let mut names = BTreeSet::new();
+    for old in before {
+        if after.contains(old) || is_replaced(old, before, after) {
+            continue;
+        }
+        for name in &old.to {
+            if !after
+                .iter()
+                .any(|new| new.to.contains(name) && covers(&new.source, &old.source))
+            {
+                names.insert(name.clone());
+            }
+        }
+    }
+    names
+}
+
+/// Returns whether every event that `old` matches gets a destination that it did not have before.
+fn is_replaced(old: &Route, before: &[Route], after: &[Route]) -> bool {
+    let previous: BTreeSet<&String> = before
+        .iter()
+        .filter(|other| compare(other, old, overlaps))
+        .flat_map(|other| &other.to)
+        .collect();
+    after
+        .iter()
+        .filter(|new| compare(new, old, covers))
+        .flat_map(|new| &new.to)
+        .any(|name| !previous.contains(name))
+}
+
+/// Returns whether a relation holds between the sources of two routes, and between their types.
+fn compare(first: &Route, second: &Route, relation: fn(&str, &str) -> bool) -> bool {
+    first.names_notifications() == second.names_notifications()
+        && relation(&first.source, &second.source)
+        && relation(&first.kind, &second.kind)
+}
+
+/// Returns whether the pattern `outer` matches every text that the pattern `inner` matches.
+fn covers(outer: &str, inner: &str) -> bool {
+    // Only a `*` of `outer` can match a `*` of `inner`.
+    fits(outer, inner)
+}
+
+/// Returns whether some text matches both patterns.
+fn overlaps(first: &str, second: &str) -> bool {
+    fn agree(mut pairs: impl Iterator<Item = (u8, u8)>) -> bool {
+        pairs
+            .find(|&(a, b)| a != b || a == b'*')
+            .is_none_or(|(a, b)| a == b'*' || b == b'*')
+    }
+    if first.contains('*') && second.contains('*') {
+        // Only the text before the first `*` and after the last one can conflict.
+        agree(first.bytes().zip(second.bytes()))
+            && agree(first.bytes().rev().zip(second.bytes().rev()))
+    } else {
+        fits(first, second) || fits(second, first)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Parses comma-separated routes of the form `SOURCE TYPE DESTINATION...`.
+    fn parse(text: &str) -> Vec<Route> {
+        let route = |line: &str| {
+            let mut words = line.split_whitespace().map(str::to_owned);
+            Route {
+                tenant: "acme".into(),
+                source: words.next().unwrap(),
+                kind: words.next().unwrap(),
+                to: words.collect(),
+            }
+        };
+        text.split_terminator(',').map(route).collect()
+    }
+
+    #[test]
+    fn a_destination_loses_its_route_unless_it_is_still_named_or_is_replaced() {
+        for (before, after, expected) in [
+            ("* * a b", "", "a b"),
+            ("* * a", "* *", "a"),
+            ("* * a b", "* * b", "a"),
+            ("* * a", "shop * a", "a"),
+            ("shop * a", "s* * a", ""),
+            ("* * a", "* paid a", ""),
+            ("shop * a, * paid a", "* paid a", ""),
+            ("shop * a, git * a", "git * a", "a"),
+            ("* * a", "* * b", ""),
+            ("* * a", "* paid b", "a"),
+            ("* * a, * paid b", "* * b, * paid b", "a"),
+            ("s* * a, *p * b", "s* * b, *p * b", "a"),
+            ("s* * a, g* * b", "s* * b, g* * b", ""),
+            ("* hookgate.* a", "* * b", "a"),
+        ] {
+            let names: Vec<_> = losing_routes(&parse(before), &parse(after))
+                .into_iter()
+                .collect();
+            assert_eq!(names.join(" "), expected, "{before} -> {after}");
+        }
+    }
+}
