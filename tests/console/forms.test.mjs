@@ -83,6 +83,27 @@ scenario('a form keeps the other settings, and does not overwrite a concurrent c
   }
 });
 
+scenario('a route change that leaves events waiting shows a warning', {}, async ({ sample, page, signInAs, open, sees, fill, press }) => {
+  await signInAs();
+  const edit = async (tenant) => {
+    const destination = `tenants/${tenant}/destinations/app`;
+    await sample.addTenant(tenant);
+    await sample.api('POST', `${destination}/pause`, {});
+    await sample.send(tenant, {});
+    await until('the event waits', async () => (await sample.api('GET', `${destination}/status`)).backlog_events === 1);
+    await open(`/tenants/${tenant}/routes/all/edit`);
+  };
+  await edit('acme');
+  await fill('Source', 'other');
+  await press('Save');
+  await sees(/will be parked: .* for `acme\/app`/);
+
+  await edit('globex');
+  await page.getByText('Delete…').click();
+  await press('Delete the route');
+  await sees(/will be parked: .* for `globex\/app`/);
+});
+
 scenario('a filter, a template and a subscription are set, and an event is previewed', {}, async ({ sample, page, signInAs, open, sees, finds, follow, fill, press }) => {
   // Unless the plugin cache has the template engine, the preview compiles it, which takes minutes on a busy machine.
   page.setDefaultTimeout(300_000);

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::body::{Body, to_bytes};
 use axum::http::{HeaderName, Method, Request, StatusCode, header};
-use hookgate_control::{Actor, Api, Finding, ProblemDetails};
+use hookgate_control::{Actor, Api, Finding, ProblemDetails, WARNINGS_HEADER};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -121,7 +121,8 @@ pub(crate) struct ApiClient {
 }
 
 impl ApiClient {
-    /// Returns the body of the response, and its entity tag or nothing.
+    /// Returns the body of the response, and its entity tag or nothing. A response without a body yields its list of
+    /// warnings, or `null`.
     pub async fn send<T: DeserializeOwned>(&self, call: ApiCall) -> Result<(T, String)> {
         let mut request = Request::builder()
             .method(call.method)
@@ -141,7 +142,11 @@ impl ApiClient {
             .await
             .into_parts();
         let body = to_bytes(body, usize::MAX).await.unwrap_or_default();
-        let json = if body.is_empty() { b"null" } else { &body[..] };
+        let json: &[u8] = match head.headers.get(WARNINGS_HEADER) {
+            _ if !body.is_empty() => &body[..],
+            Some(warnings) => warnings.as_bytes(),
+            None => b"null",
+        };
         let etag = head
             .headers
             .get(header::ETAG)

@@ -203,21 +203,30 @@ async fn save<F: ObjectForm>(visit: &Visit, draft: &Draft) -> Result<TenantObjec
 
 /// Leads to the page at `url`, after showing the warnings about a change that has been saved.
 pub(super) fn saved(url: String, warnings: &[Finding]) -> Result<Reply> {
+    continue_to(url, "Saved, with warnings", warnings)
+}
+
+/// Leads to the page at `url`, after showing any warnings under `title`.
+fn continue_to(url: String, title: &'static str, warnings: &[Finding]) -> Result<Reply> {
     if warnings.is_empty() {
         return Ok(Reply::Redirect(url));
     }
     let body = html! { @for warning in warnings { (finding("warn", warning)) } a.button.primary href=(url) { "Continue" } };
-    Page::new("Saved, with warnings", body).into()
+    Page::new(title, body).into()
 }
 
 pub(crate) async fn submit<F: ObjectForm>(visit: Arc<Visit>) -> Result<Reply> {
     if visit.fields.get("action") == Some("delete") {
-        change_object::<F, IgnoredAny>(
+        let warnings = change_object::<F, Option<Vec<Finding>>>(
             &visit,
             ApiCall::new(Method::DELETE, &path::<F>(&visit.object)),
         )
         .await?;
-        return Ok(Reply::Redirect(page_url::<F>(&visit, "")));
+        return continue_to(
+            page_url::<F>(&visit, ""),
+            "Deleted, with warnings",
+            &warnings.unwrap_or_default(),
+        );
     }
     let draft = load::<F>(&visit).await?;
     match save::<F>(&visit, &draft).await {

@@ -73,7 +73,7 @@ async fn destinations(visit: &Visit) -> Result<Vec<String>> {
 
 impl ObjectForm for RouteForm {
     const NOUN: &str = "route";
-    const ON_DELETION: &str = "Events that no other route matches will be parked.";
+    const ON_DELETION: &str = "Events that no other route matches will be parked, and so will the backlog of a destination that is left without a route.";
     const HAS_PAGE: bool = false;
 
     async fn describe(visit: &Visit, draft: &mut Draft) -> Result<()> {

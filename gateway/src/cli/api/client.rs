@@ -4,6 +4,7 @@ use std::io::Write;
 use std::path::Path;
 use std::time::Duration;
 
+use hookgate_control::WARNINGS_HEADER;
 use hookgate_message::escape;
 use hookgate_net::address::connectable;
 use hookgate_process::admin::AdminToken;
@@ -199,7 +200,13 @@ impl ApiClient {
             AdminClientError::Absent("the API did not respond within 2 minutes".into())
         })??;
         let body = match response.status.as_u16() {
-            204 => Some(json!({})),
+            204 => {
+                let warnings = response
+                    .headers
+                    .get(WARNINGS_HEADER)
+                    .and_then(|value| serde_json::from_slice::<Value>(value.as_bytes()).ok());
+                Some(warnings.map_or_else(|| json!({}), |list| json!({ "warnings": list })))
+            }
             _ => serde_json::from_slice(&response.body).ok(),
         };
         match body {

@@ -129,3 +129,32 @@ async fn another_address_gets_only_the_token_that_is_given_for_it() {
         "revoked",
     );
 }
+
+#[tokio::test]
+async fn deleting_a_route_warns_of_its_waiting_events() {
+    let application = Application::start().await;
+    let site = site_with("");
+    site.configure(&API.replace(":0'", &format!(":{}'", world::port())));
+    let gateway = site.serve().await;
+    let client = Client::of(&gateway);
+    client.onboard("acme", &application).await;
+    client
+        .expect("POST tenants/acme/destinations/app/pause", json!({}), 200)
+        .await;
+    send(&gateway, "acme", "a1").await;
+    until("the event waits", async || {
+        let line = "GET tenants/acme/destinations/app/status";
+        client.expect(line, json!({}), 200).await["backlog_events"] == 1
+    })
+    .await;
+
+    client
+        .create("acme/routes/second", json!({ "to": ["acme/app"] }))
+        .await;
+    let output = site.run("routes delete acme/all", 0).await;
+    assert!(!output.contains("parked"), "{output}");
+    assert_contains(
+        &site.run("routes delete acme/second", 0).await,
+        "will be parked: up to 1 event for `acme/app`",
+    );
+}
