@@ -289,6 +289,10 @@ pub async fn first(
 /// The duration of a worker's lease on a key that it is retrying. The lease expires unless the worker renews it.
 pub const TAKEN: Duration = Duration::from_secs(15);
 
+/// A lease that ends more than this many milliseconds from now was granted before the clock was set back, and counts as
+/// expired. The margin over [`TAKEN`] allows for clock skew and slow requests.
+const MAX_LEASE_AHEAD: u64 = 60_000;
+
 /// Returns [`TAKEN`], unless a test has shortened it.
 pub(crate) fn lease_duration() -> Duration {
     hookgate_process::failpoint::timer("key-lease", TAKEN)

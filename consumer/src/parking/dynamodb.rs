@@ -32,7 +32,8 @@ use hookgate_net::proxy::Proxy;
 use super::command::{Audit, Change, Step};
 use super::view::parked_in_backlog;
 use super::{
-    FINISHED, Key, KeyState, NEXT_PLACE, ParkedEvent, Parking, ParkingError, lease_duration,
+    FINISHED, Key, KeyState, MAX_LEASE_AHEAD, NEXT_PLACE, ParkedEvent, Parking, ParkingError,
+    lease_duration,
 };
 use crate::aws::ClientSettings;
 use crate::event::Event;
@@ -235,12 +236,13 @@ impl Parking for DynamoParking {
         self.update_key(
             group,
             "SET #worker = :mine, #until = :until",
-            "#state = :retry AND (attribute_not_exists(#worker) OR #worker = :mine OR #until < :now)",
+            "#state = :retry AND (attribute_not_exists(#worker) OR #worker = :mine OR #until < :now OR #until > :latest)",
             [
                 (":mine", text(&self.worker)),
                 (":until", number(until)),
                 (":retry", text("retry")),
                 (":now", number(now)),
+                (":latest", number(now + MAX_LEASE_AHEAD)),
             ],
         )
         .await

@@ -14,7 +14,8 @@ use tokio_postgres::Row;
 use super::command::{Audit, Change};
 use super::view::parked_in_backlog;
 use super::{
-    FINISHED, Key, KeyState, NEXT_PLACE, ParkedEvent, Parking, ParkingError, lease_duration,
+    FINISHED, Key, KeyState, MAX_LEASE_AHEAD, NEXT_PLACE, ParkedEvent, Parking, ParkingError,
+    lease_duration,
 };
 use crate::event::Event;
 use crate::failpoint;
@@ -220,14 +221,15 @@ impl Parking for PostgresParking {
     async fn take(&self, group: &str, now: u64) -> Result<Option<Key>, ParkingError> {
         let take = "
             UPDATE {schema}.parked_keys SET taken_by = $2, taken_until = $3 + $4
-            WHERE key = $1 AND is_retried AND (taken_by IS NULL OR taken_by = $2 OR taken_until < $3) RETURNING *";
+            WHERE key = $1 AND is_retried AND (taken_by IS NULL OR taken_by = $2 OR taken_until < $3 OR taken_until > $5) RETURNING *";
+        let latest = number(now + MAX_LEASE_AHEAD);
         let (session, now, lasts) = (
             self.begin().await?,
             number(now),
             number(lease_duration().as_millis()),
         );
         let taken = session
-            .rows(take, &[&group, &self.worker, &now, &lasts])
+            .rows(take, &[&group, &self.worker, &now, &lasts, &latest])
             .await?;
         session.commit(taken).await?.first().map(key).transpose()
     }

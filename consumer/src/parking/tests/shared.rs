@@ -23,6 +23,7 @@ macro_rules! in_both {
 }
 
 in_both! {
+    a_lease_from_before_the_clock_was_set_back_is_taken_over
     a_key_is_tried_again_by_one_worker_and_by_another_when_that_one_is_gone
     an_event_that_comes_while_another_worker_unparks_its_key_is_stored_or_goes_on_alone
     no_command_hands_a_key_that_is_at_work_to_a_second_worker
@@ -75,4 +76,12 @@ async fn no_command_hands_a_key_that_is_at_work_to_a_second_worker<P: Parking>(o
         asked(&other, what, None).await;
         assert_eq!(other.take("a", NOON).await.unwrap(), None, "{what:?}");
     }
+}
+
+async fn a_lease_from_before_the_clock_was_set_back_is_taken_over<P: Parking>(one: P, other: P) {
+    fill(&one, "a", 3).await;
+    asked(&one, CommandKind::Retry, None).await;
+    assert!(one.take("a", NOON + 3_600_000).await.unwrap().is_some());
+    assert!(other.take("a", NOON + 10_000).await.unwrap().is_some());
+    assert!(one.take("a", NOON).await.unwrap().is_none());
 }
