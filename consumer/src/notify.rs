@@ -39,6 +39,9 @@ const SETTLING: u64 = 2000;
 /// How long an incident is kept whose end may never be seen: that of a source, or of a destination that was removed.
 const DAY: u64 = 86_400_000;
 
+/// How far another worker's clock may be ahead, in milliseconds.
+const MAX_SKEW: u64 = 10_000;
+
 /// The maximum numbers of incidents and of parked keys in one poll.
 const MAX_INCIDENTS: usize = 20_000;
 const MAX_PARKED: usize = 500;
@@ -47,6 +50,8 @@ pub(crate) struct Notifier<'a, D, P> {
     worker: &'a BacklogWorker<D, P>,
     /// The keys and due times of the open incidents. Their records are read again only after a change.
     open: HashMap<String, u64>,
+    /// The time of the previous poll. It starts at the maximum, because the clock may have been set back before the start.
+    polled_at: u64,
 }
 
 /// Returns the tenant that owns a destination.
@@ -57,12 +62,33 @@ fn owner<'a>(routing: &Routing<impl Deliver>, destination: &'a str) -> Option<&'
     destination.split('/').next().filter(|_| is_owned)
 }
 
+/// Makes an incident due earlier if its due time can only be from before the clock was set back.
+async fn limit_due_time(mut incident: Incident<'_>) -> Result<(), ParkingError> {
+    let Some((stage, notification)) = incident.state.take() else {
+        return Ok(());
+    };
+    let now = wall_ms();
+    let is_recovery = notification.kind == NotificationKind::Recovered;
+    let latest = match stage {
+        IncidentStage::Pending => now + LEASE,
+        IncidentStage::Open => now,
+        // The due time no longer shows whether a source's incident has ended. Assuming so can only repeat a notification.
+        IncidentStage::Reported if is_recovery || notification.at > now + MAX_SKEW => now + MAX_GAP,
+        IncidentStage::Reported => now + DAY,
+    };
+    if incident.due() > latest + MAX_SKEW {
+        incident.write(stage, &notification, latest).await?;
+    }
+    Ok(())
+}
+
 impl<'a, D: Deliver, P: Parking> Notifier<'a, D, P> {
     pub fn new(worker: &'a BacklogWorker<D, P>) -> Self {
         worker.work.telemetry.notifications.with_parked(|_| ());
         Self {
             worker,
             open: HashMap::new(),
+            polled_at: u64::MAX,
         }
     }
 
@@ -83,9 +109,11 @@ impl<'a, D: Deliver, P: Parking> Notifier<'a, D, P> {
         let BacklogWorker { work, runtime } = self.worker;
         let routing = work.routing.load_full();
         if !(work.is_backlog_enabled() && routing.has_subscribers()) {
+            self.polled_at = u64::MAX;
             return work.telemetry.notifications.with_parked(VecDeque::clear);
         }
         let polled = Box::pin(async {
+            self.follow_clock(&routing).await?;
             self.open_incidents(&routing).await?;
             self.advance_incidents(&routing).await?;
             self.report_parked_keys(&routing).await
@@ -95,6 +123,24 @@ impl<'a, D: Deliver, P: Parking> Notifier<'a, D, P> {
         {
             tracing::warn!(target: "hookgate_consumer::work", %error, left_out = line.left_out, "notifications wait until the parking store recovers");
         }
+    }
+
+    /// If the clock may have been set back, limits each incident's due time to the latest that could be written now.
+    async fn follow_clock(&mut self, routing: &Routing<D>) -> Result<(), ParkingError> {
+        let now = wall_ms();
+        if now < self.polled_at {
+            for (_, active) in routing.iter() {
+                active.health.rewind(wall_ms());
+            }
+            let store = &*self.worker.runtime.backlog.store;
+            for (due, key) in store.due(INCIDENTS, MAX_INCIDENTS).await? {
+                if due > now + MAX_SKEW {
+                    limit_due_time(Incident::read(store, &key).await?).await?;
+                }
+            }
+        }
+        self.polled_at = now;
+        Ok(())
     }
 
     async fn open_incidents(&self, routing: &Routing<D>) -> Result<(), ParkingError> {
@@ -123,7 +169,11 @@ impl<'a, D: Deliver, P: Parking> Notifier<'a, D, P> {
             let mut incident = Incident::read(&*self.worker.runtime.backlog.store, &key).await?;
             match &incident.state {
                 Some((IncidentStage::Reported, recovery)) => {
-                    active.health.recovered_elsewhere(recovery.at);
+                    // The report is earlier than the recovery only if the clock was set back.
+                    let reported_at = incident.due().saturating_sub(MAX_GAP);
+                    active
+                        .health
+                        .recovered_elsewhere(recovery.at.min(reported_at));
                 }
                 Some(_) => continue,
                 None => {}
@@ -179,7 +229,8 @@ impl<'a, D: Deliver, P: Parking> Notifier<'a, D, P> {
                 Some((IncidentStage::Open, failure)) if delivered_at > due => {
                     let recovery = Notification {
                         kind: NotificationKind::Recovered,
-                        at: delivered_at,
+                        // This is also the position in a backlog, which must follow that of the failure.
+                        at: delivered_at.max(failure.at + 1),
                         error: String::new(),
                         ..failure
                     };
@@ -207,7 +258,7 @@ impl<'a, D: Deliver, P: Parking> Notifier<'a, D, P> {
         {
             self.emit(routing, notification).await?;
             let (stage, due) = match notification.kind {
-                NotificationKind::Failing => (IncidentStage::Open, notification.at),
+                NotificationKind::Failing => (IncidentStage::Open, notification.at.min(wall_ms())),
                 NotificationKind::Recovered => (IncidentStage::Reported, wall_ms() + MAX_GAP),
                 NotificationKind::Rejecting | NotificationKind::Parked => {
                     (IncidentStage::Reported, wall_ms() + DAY)

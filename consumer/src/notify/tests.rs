@@ -65,3 +65,40 @@ async fn a_rejecting_source_is_reported_again_only_after_its_incident_has_ended(
     assert!(report(true).await.unwrap());
     assert_eq!(stage(store, KEY).await, IncidentStage::Pending);
 }
+
+#[tokio::test(start_paused = true)]
+async fn incidents_continue_after_the_clock_was_set_back() {
+    for initial in [IncidentStage::Pending, IncidentStage::Open] {
+        let (work, _directory) = processor(Declaration::default());
+        let worker = work.backlog_worker().unwrap();
+        let routing = work.routing.load_full();
+        let store = &*worker.runtime.backlog.store;
+        let key = format!("{OF_DESTINATION}app");
+        let health = &routing.get("app").unwrap().health;
+        let failure = Notification {
+            owner: SYSTEM.into(),
+            at: wall_ms() + 40 * DAY,
+            ..Notification::default()
+        };
+        health.delivered(failure.at - 1);
+        health.failed(failure.at, None, false);
+        let mut incident = Incident::read(store, &key).await.unwrap();
+        incident.write(initial, &failure, failure.at).await.unwrap();
+
+        let mut notifier = Notifier::new(&worker);
+        Box::pin(notifier.follow_clock(&routing)).await.unwrap();
+        for expected in [IncidentStage::Open, IncidentStage::Reported] {
+            tokio::time::advance(Duration::from_millis(2 * LEASE)).await;
+            if expected == IncidentStage::Reported {
+                health.delivered(wall_ms());
+            }
+            Box::pin(notifier.advance_incidents(&routing))
+                .await
+                .unwrap();
+            assert_eq!(stage(store, &key).await, expected);
+        }
+        assert!(health.failing_for(0, wall_ms()).is_none());
+        let (_, recovery) = Incident::read(store, &key).await.unwrap().state.unwrap();
+        assert!(recovery.at > failure.at);
+    }
+}

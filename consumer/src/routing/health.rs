@@ -60,6 +60,19 @@ impl Health {
         })
     }
 
+    /// Forgets the attempts that are later than `now`, because they cannot be compared with those after the clock was set back.
+    pub fn rewind(&self, now: u64) {
+        let mut streak = self.current(now);
+        // A destination that a 410 response has paused gets no further attempt that could start a new streak.
+        streak.take_if(|streak| streak.first_at.max(streak.last_at) > now && !streak.is_gone);
+        if let Some(streak) = streak.as_mut() {
+            streak.last_at = streak.last_at.min(now);
+        }
+        if self.delivered_at() > now {
+            self.delivered_at.store(0, Relaxed);
+        }
+    }
+
     /// Forgets the failures before a delivery that another worker has made.
     pub fn recovered_elsewhere(&self, at: u64) {
         let mut streak = self.current(at);
