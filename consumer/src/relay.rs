@@ -108,7 +108,13 @@ impl Relay {
             if room > 0 {
                 let taken = self
                     .outbox
-                    .take(&lane.name, &after, room, lane.timeout + 2 * SLACK)
+                    .take(
+                        &lane.name,
+                        &after,
+                        room,
+                        lane.timeout + 2 * SLACK,
+                        self.backoff.most,
+                    )
                     .await;
                 self.telemetry.pulled(taken.is_ok());
                 let Ok(rows) =

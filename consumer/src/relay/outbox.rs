@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use hookgate_message::Received;
 
+use crate::backoff::MOST_ASKED;
 use crate::event::synthetic_context;
 use crate::outcome::Failure;
 use crate::postgres::processed::Processed;
@@ -14,24 +15,34 @@ use crate::telemetry::Backlog;
 
 /// Leases the first row of each key that sorts after `$2`. The query skips through the index from key to key, so it
 /// never reads the later rows of a key. The lease time is counted from the end of that search.
+///
+/// The server's clock may have been set back. A row is therefore also due if it still has the time of its insertion, or if
+/// it has been leased before and its time is more than `$5` seconds ahead.
 const TAKE: &str = r#"
     WITH RECURSIVE firsts AS (
-        (SELECT key, position, due_at FROM {schema}.outbox WHERE destination = $1 AND key > $2 ORDER BY key, position LIMIT 1)
+        (SELECT key, position, due_at, created_at, leases FROM {schema}.outbox WHERE destination = $1 AND key > $2 ORDER BY key, position LIMIT 1)
         UNION ALL
         SELECT next.* FROM firsts, LATERAL (
-            SELECT key, position, due_at FROM {schema}.outbox WHERE destination = $1 AND key > firsts.key
+            SELECT key, position, due_at, created_at, leases FROM {schema}.outbox WHERE destination = $1 AND key > firsts.key
             ORDER BY key, position LIMIT 1
         ) next
     )
     UPDATE {schema}.outbox SET due_at = clock_timestamp() + make_interval(secs => $4), leases = leases + 1
     WHERE position = ANY (ARRAY(
         SELECT position FROM {schema}.outbox
-        WHERE position = ANY (ARRAY(SELECT position FROM firsts WHERE due_at <= now() LIMIT $3)) AND due_at <= now()
+        WHERE position = ANY (ARRAY(
+            SELECT position FROM firsts
+            WHERE due_at <= now() OR (leases = 0 AND due_at = created_at) OR (leases > 0 AND date_part('epoch', due_at) > date_part('epoch', now()) + $5)
+            LIMIT $3
+        )) AND (due_at <= now() OR (leases = 0 AND due_at = created_at) OR (leases > 0 AND date_part('epoch', due_at) > date_part('epoch', now()) + $5))
         FOR UPDATE SKIP LOCKED
     ))
     RETURNING position, leases, attempts, key, effect, type, content_type, traceparent, body,
         to_char(created_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.MS"Z"') AS time,
         (extract(epoch FROM created_at) * 1000)::bigint AS millis"#;
+
+/// Added to the longest lease or delay, to allow for jitter and for the time since the transaction began.
+const DUE_MARGIN: Duration = Duration::from_mins(1);
 
 const BACKLOGS: &str = "
     SELECT destination, count(*), count(*) FILTER (WHERE due_at IS NULL), extract(epoch FROM now() - min(created_at))::bigint
@@ -133,17 +144,32 @@ impl Outbox {
         session.commit(rows).await
     }
 
-    /// Leases up to `most` rows that are due and are the first row of a key that sorts after `after`.
+    /// Leases up to `most` rows that are due and are the first row of a key that sorts after `after`. `max_delay` is the
+    /// longest delay of the retry policy.
     pub(super) async fn take(
         &self,
         destination: &str,
         after: &str,
         most: usize,
         lease: Duration,
+        max_delay: Duration,
     ) -> Result<Vec<LeasedRow>, Failure> {
         let most = i64::try_from(most).unwrap_or(i64::MAX);
+        let max_ahead = lease
+            .max(max_delay)
+            .max(MOST_ASKED)
+            .saturating_add(DUE_MARGIN);
         let rows = self
-            .run(TAKE, &[&destination, &after, &most, &lease.as_secs_f64()])
+            .run(
+                TAKE,
+                &[
+                    &destination,
+                    &after,
+                    &most,
+                    &lease.as_secs_f64(),
+                    &max_ahead.as_secs_f64(),
+                ],
+            )
             .await?;
         rows.iter().map(LeasedRow::read).collect()
     }

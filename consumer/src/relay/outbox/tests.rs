@@ -20,7 +20,7 @@ async fn take(
     most: usize,
     lease: Duration,
 ) -> (String, Vec<LeasedRow>) {
-    let mut rows = outbox.take("mail", after, most, lease).await.unwrap();
+    let mut rows = outbox.take("mail", after, most, lease, HOUR).await.unwrap();
     rows.sort_by(|a, b| a.key.cmp(&b.key));
     let effects: Vec<_> = rows.iter().map(|row| &*row.effect).collect();
     (effects.join(" "), rows)
@@ -31,7 +31,13 @@ async fn only_first_rows_are_leased_and_an_old_lease_changes_nothing() {
     let (sql, settings) = migrated().await;
     let outbox = Outbox::new(settings);
     write(&sql, "b1,a1,a2,c1,b2").await;
-    assert!(outbox.take("other", "", 9, HOUR).await.unwrap().is_empty());
+    assert!(
+        outbox
+            .take("other", "", 9, HOUR, HOUR)
+            .await
+            .unwrap()
+            .is_empty()
+    );
     let (effects, old) = take(&outbox, "a", 1, Duration::ZERO).await;
     assert_eq!(effects, "b1");
     let (effects, rows) = take(&outbox, "", 9, HOUR).await;
@@ -126,7 +132,7 @@ async fn the_rows_behind_a_first_one_are_not_read() {
     let take = Outbox::new(settings).0.sql(TAKE);
     let plan = sql
         .ask(&format!(
-            "PREPARE take (text, text, bigint, float8) AS {take}; EXPLAIN (ANALYZE, BUFFERS) EXECUTE take('mail', '', 32, 1)"
+            "PREPARE take (text, text, bigint, float8, float8) AS {take}; EXPLAIN (ANALYZE, BUFFERS) EXECUTE take('mail', '', 32, 1, 660)"
         ))
         .await;
     let pages = plan
@@ -136,4 +142,17 @@ async fn the_rows_behind_a_first_one_are_not_read() {
         .split_whitespace()
         .next();
     assert!(pages.unwrap().parse::<u32>().unwrap() < 150, "{plan}");
+}
+
+#[tokio::test]
+async fn rows_from_before_the_clock_was_set_back_are_leased_once() {
+    let (sql, settings) = migrated().await;
+    let outbox = Outbox::new(settings);
+    write(&sql, "a1,b1").await;
+    let (_, rows) = take(&outbox, "", 9, HOUR).await;
+    outbox.fail(&rows[1], 1, "parked", None).await.unwrap();
+    write(&sql, "a2,c1").await;
+    sql.ask("UPDATE hookgate.outbox SET created_at = created_at + interval '1 day', due_at = due_at + interval '1 day'").await;
+    assert_eq!(take(&outbox, "", 9, HOUR).await.0, "a1 c1");
+    assert_eq!(take(&outbox, "", 9, HOUR).await.0, "");
 }
