@@ -373,10 +373,11 @@ impl Consume for Embedded {
         loop {
             let mut changed = std::pin::pin!(self.queues.changed.notified());
             changed.as_mut().enable();
-            let now = self.clock.wall_ms();
             let (is_ready, is_first, next) = {
                 let mut index = self.queues.index();
+                let now = self.clock.wall_ms();
                 let (is_ready, next) = index.is_ready(queue, asked.attempt.as_deref(), now);
+                let next = next.map(|next| Duration::from_millis(next.saturating_sub(now).max(1)));
                 (is_ready, index.limits() == LimitsStatus::Pending, next)
             };
             if is_ready || is_first {
@@ -394,7 +395,6 @@ impl Consume for Embedded {
                 }
             }
             // Also wake up when the next visibility timeout expires, because no commit signals that.
-            let next = next.map(|next| Duration::from_millis(next.saturating_sub(now).max(1)));
             let wakes = next.map_or(ends, |next| ends.min(Instant::now() + next));
             if Instant::now() >= ends {
                 return Ok(Vec::new());

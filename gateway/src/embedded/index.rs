@@ -105,8 +105,13 @@ impl MessageIndex {
             has_begun_limits: limited_from.is_some(),
             ..Self::new(policy)
         };
-        for (sequence, state) in stored.received {
+        for (sequence, mut state) in stored.received {
+            // A receive in the future shows that the clock was set back by at least the difference.
+            state.rewind(state.received.saturating_sub(now));
             index.set_receive_state(sequence, state, now);
+        }
+        for line in &mut index.lines {
+            line.wake(now);
         }
         index
     }
@@ -323,7 +328,7 @@ impl MessageIndex {
     pub(super) fn may_purge(&mut self, queue: QueueId, now: u64) -> bool {
         const REST: Duration = Duration::from_mins(1);
         let line = self.line(queue);
-        let rests = |at: u64| now < at.saturating_add(millis(REST));
+        let rests = |at: u64| now.abs_diff(at) < millis(REST);
         let may = !line.purged_at.is_some_and(rests);
         if may {
             line.purged_at = Some(now);

@@ -425,3 +425,24 @@ async fn the_running_time_of_a_dead_letter_counts_from_its_move() {
     clock.advance(HOUR);
     assert_eq!(retained(&embedded, QueueId::Dead).await, 0);
 }
+
+#[tokio::test]
+async fn a_visibility_timeout_keeps_its_length_when_the_clock_is_set_back() {
+    for restarts in [false, true] {
+        let directory = tempfile::tempdir().unwrap();
+        let clock = ManualClock::at(NOON);
+        let mut embedded = open(directory.path(), &clock);
+        send(&embedded, "a1", "a").await;
+        assert_eq!(keys(&receive(&embedded, QueueId::Events).await), ["a1"]);
+        clock.set_wall(NOON - millis(HOUR));
+        if restarts {
+            drop(embedded);
+            embedded = open(directory.path(), &clock);
+        }
+        for seconds in [29, 1] {
+            assert!(receive(&embedded, QueueId::Events).await.is_empty());
+            clock.advance(Duration::from_secs(seconds));
+        }
+        assert_eq!(keys(&receive(&embedded, QueueId::Events).await), ["a1"]);
+    }
+}

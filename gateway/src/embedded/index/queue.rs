@@ -49,6 +49,8 @@ pub(super) struct QueueIndex {
     pub(super) depths: HashMap<TenantId, u64>,
     /// The visibility deadlines of the hidden messages, as (deadline, sequence number).
     pub(super) deadlines: BTreeSet<(u64, u64)>,
+    /// The time at which the deadlines were last checked.
+    checked_at: u64,
     attempts: BTreeMap<String, ReceiveAttempt>,
     pub(super) purged_at: Option<u64>,
     /// The first sequence number that counts toward the backpressure water marks. `exempt` is the number of messages
@@ -208,8 +210,16 @@ impl QueueIndex {
         Some(state)
     }
 
-    /// Makes messages visible again whose visibility timeout has expired.
+    /// Makes messages visible again whose visibility timeout has expired. If the clock was set back, the other messages
+    /// keep their remaining time. `now` must be read while the index is locked, because a stale time looks like such a step.
     pub(super) fn wake(&mut self, now: u64) {
+        let step = self.checked_at.saturating_sub(now);
+        self.checked_at = now;
+        if step > 0 {
+            for (_, sequence) in std::mem::take(&mut self.deadlines) {
+                self.update(sequence, now, |state| state.rewind(step));
+            }
+        }
         while let Some((until, sequence)) = self.deadlines.first().copied()
             && until <= now
         {

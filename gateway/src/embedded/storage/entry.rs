@@ -71,6 +71,14 @@ pub struct ReceiveState {
     pub hidden_until: u64,
 }
 
+impl ReceiveState {
+    /// Moves the latest receive and its visibility timeout back by `step` milliseconds.
+    pub fn rewind(&mut self, step: u64) {
+        self.received = self.received.saturating_sub(step);
+        self.hidden_until = self.hidden_until.saturating_sub(step);
+    }
+}
+
 /// The place of a frame in the log.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Location {
