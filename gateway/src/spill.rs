@@ -25,6 +25,10 @@ const MIN_CHARGE: u64 = 4 << 10;
 /// The age of a source's oldest event, in milliseconds, below which its drain has caught up.
 const CAUGHT_UP: u64 = 1000;
 
+/// The time in milliseconds after which a listed object is added even if its time of receipt is still in the future, as it is
+/// after the clock was set back.
+const MAX_DEFERRAL: u64 = 30_000;
+
 /// The names of a tenant and its source.
 pub type SourceNames = (Name, Name);
 
@@ -132,6 +136,8 @@ struct IndexState {
     new_sources: Vec<SourceNames>,
     /// The bytes of each tenant, including those that are being written.
     used: HashMap<Name, u64>,
+    /// The newest delivery that a listing has left out, and the time limit of that listing.
+    deferred: Option<(Uuid, u64)>,
     damaged: u64,
 }
 
@@ -217,13 +223,23 @@ impl SpillIndex {
         }
     }
 
-    /// Adds the objects of a listing that were received before the time `before`. This may take long.
+    /// Adds the objects of a listing that were received before the time `before`, or that have been left out for too long.
+    /// This may take long.
     pub fn add_listed(&self, objects: &[ListedObject], before: u64, is_own: bool) {
-        let mut entries: Vec<_> = objects
+        let overdue = self
+            .state()
+            .deferred
+            .take_if(|(_, since)| before.abs_diff(*since) >= MAX_DEFERRAL);
+        let (mut entries, later): (Vec<_>, Vec<_>) = objects
             .iter()
             .filter_map(SpillEntry::parse)
-            .filter(|(_, entry)| entry.received_at() < before)
-            .collect();
+            .partition(|(_, entry)| {
+                entry.received_at() < before
+                    || overdue.is_some_and(|(newest, _)| entry.delivery <= newest)
+            });
+        if let Some(newest) = later.iter().map(|(_, entry)| entry.delivery).max() {
+            self.state().deferred.get_or_insert((newest, before));
+        }
         // A source's task may take an entry as soon as it has been added.
         entries.sort_unstable_by_key(|(_, entry)| entry.delivery);
         for (names, entry) in entries {
@@ -402,5 +418,23 @@ mod tests {
         assert!(!index.blocks((&t.0, &t.1), "a", 2010));
         index.remove(&t, entry(10, "a").delivery);
         assert!(write(&index, "t", entry(40, "a")));
+    }
+
+    #[test]
+    fn the_entries_of_other_gateways_are_found_after_the_clock_was_set_back() {
+        let index = SpillIndex::default();
+        let source = names("t");
+        let all = [entry(3_600_000, "a"), entry(3_600_001, "a")];
+        let listed = all.map(|entry| ListedObject {
+            key: entry.key(&source),
+            size: 1,
+        });
+        index.add_listed(&listed[..1], 0, false);
+        index.add_listed(&listed, MAX_DEFERRAL - 1, false);
+        assert!(index.oldest(&source, 9, &[]).is_empty());
+        index.add_listed(&listed, MAX_DEFERRAL, false);
+        assert_eq!(index.oldest(&source, 9, &[]), all[..1]);
+        index.add_listed(&listed, 2 * MAX_DEFERRAL, false);
+        assert_eq!(index.oldest(&source, 9, &[]), all);
     }
 }
