@@ -2,12 +2,14 @@
 //!
 //! Every step can be repeated, so any number of processes may run the job at once, and any of them may die.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::error::Error;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use hookgate_control::{Deletion, Host as _};
 use hookgate_history::{HistoryError, StoreThread};
+use hookgate_process::clock::Clock;
 use hookgate_process::outage::OutageLog;
 use tokio::time::sleep;
 
@@ -20,6 +22,23 @@ use crate::telemetry::target;
 /// The time after a deletion from which no gateway accepts the tenant's events any more, in milliseconds.
 const SETTLE: u64 = 3000;
 
+/// The monotonic times at which recent deletions were first seen, by tenant and time of deletion.
+#[derive(Default)]
+struct RecentDeletions(HashMap<(String, u64), Duration>);
+
+impl RecentDeletions {
+    /// Returns whether [`SETTLE`] has passed on either clock. The wall clock may have been set back.
+    fn has_settled(&mut self, tenant: &str, deleted_at: u64, clock: &dyn Clock) -> bool {
+        let id = (tenant.to_owned(), deleted_at);
+        if deleted_at + SETTLE <= clock.wall_ms() {
+            self.0.remove(&id);
+            return true;
+        }
+        let now = clock.monotonic();
+        *self.0.entry(id).or_insert(now) + Duration::from_millis(SETTLE) <= now
+    }
+}
+
 /// Returns whether a process on another machine can finish a job without reaching all of this machine's data.
 fn has_private_data(settings: &Settings) -> bool {
     let sections = &settings.worker.sections;
@@ -31,6 +50,7 @@ fn has_private_data(settings: &Settings) -> bool {
 /// Finishes deletions. Never returns.
 pub(super) async fn run(api: &ApiService, gateway: &Gateway<Backends>) {
     let (outage, mut purged) = (OutageLog::new(Arc::clone(&gateway.clock)), HashSet::new());
+    let mut recent = RecentDeletions::default();
     loop {
         sleep(TICK).await;
         let (now, repeats) = (
@@ -42,7 +62,7 @@ pub(super) async fn run(api: &ApiService, gateway: &Gateway<Backends>) {
                 &deletion.tenant,
                 (deletion.tenant.clone(), deletion.reserved_until),
             );
-            if deletion.updated_at + SETTLE > now
+            if !recent.has_settled(tenant, deletion.updated_at, &*gateway.clock)
                 || (deletion.is_finished && !repeats)
                 || purged.contains(&id)
             {
@@ -95,7 +115,9 @@ async fn purge(
         if !is_empty {
             return Ok(false);
         }
-        let (name, now) = (tenant.clone(), gateway.clock.wall_ms());
+        let name = tenant.clone();
+        // Records from before the deletion are in the future if the clock was set back since.
+        let now = gateway.clock.wall_ms().max(deletion.updated_at + SETTLE);
         let history = StoreThread::spawn(gateway.history.clone())?;
         match history
             .call(move |store| store.erase_tenant(&name, now, drop))
@@ -108,4 +130,21 @@ async fn purge(
     let (handler, name) = (Arc::clone(&api.handler), tenant.clone());
     tokio::task::spawn_blocking(move || handler.finish_deletion(&name)).await??;
     Ok(true)
+}
+
+#[cfg(test)]
+mod tests {
+    use hookgate_process::clock::ManualClock;
+
+    use super::*;
+    use crate::testing::NOON;
+
+    #[test]
+    fn a_deletion_settles_after_the_clock_was_set_back() {
+        let clock = ManualClock::at(NOON - 3_600_000);
+        let mut recent = RecentDeletions::default();
+        assert!(!recent.has_settled("acme", NOON, &*clock));
+        clock.advance(Duration::from_millis(SETTLE));
+        assert!(recent.has_settled("acme", NOON, &*clock));
+    }
 }
