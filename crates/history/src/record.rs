@@ -81,6 +81,9 @@ pub struct Step {
     pub is_owned: bool,
     /// Whether the destination's circuit was open after the attempt. Only the destination's latest result keeps this.
     pub is_circuit_open: bool,
+    /// Whether the event is not stored for the destination yet. A failure then sets no state, because after a crash the
+    /// event may be routed elsewhere, and nothing would end that state.
+    pub is_from_queue: bool,
 }
 
 impl Step {
@@ -98,7 +101,14 @@ impl Step {
             replay: None,
             is_owned: false,
             is_circuit_open: false,
+            is_from_queue: false,
         }
+    }
+
+    /// Returns the state that the step sets, if any.
+    pub fn state(&self) -> Option<State> {
+        let is_provisional = self.is_from_queue && self.kind == StepKind::Failed;
+        (self.replay.is_none() && !is_provisional).then(|| self.kind.state())
     }
 
     /// Returns the stored form of the kind. For a replay, the job's id follows after a space.
@@ -184,6 +194,17 @@ impl State {
         Self::Filtered,
         Self::Rerouted,
     ];
+
+    /// Returns whether the destination is no longer owed the event.
+    pub fn is_final(self) -> bool {
+        !matches!(self, Self::Parked | Self::Waiting | Self::Queued)
+    }
+
+    /// Returns whether this state takes the place of an earlier one. Steps can be recorded late or twice, so a final state
+    /// stays final.
+    pub fn replaces(self, earlier: Self) -> bool {
+        earlier != Self::Delivered && (self.is_final() || !earlier.is_final())
+    }
 
     /// Returns the name in the store and in commands.
     pub fn name(self) -> &'static str {

@@ -79,7 +79,17 @@ impl Shared {
     }
 }
 
+/// Takes the place of the buffer and the store in a simulation, which cannot have a writer thread.
+pub trait StepSink: Send + Sync {
+    /// Receives a step.
+    fn step(&self, event: &Received<'_>, step: &Step);
+
+    /// Makes the earlier steps durable.
+    fn flush(&self);
+}
+
 struct RecorderState {
+    sink: OnceLock<Arc<dyn StepSink>>,
     shared: Arc<Shared>,
     is_enabled: AtomicBool,
     has_writer: AtomicBool,
@@ -114,6 +124,7 @@ impl Recorder {
     /// Creates a recorder that is off.
     pub fn new(clock: SharedClock, metrics: RecorderMetrics) -> Self {
         Self(Arc::new(RecorderState {
+            sink: OnceLock::new(),
             shared: Arc::new(Shared {
                 buffer: Mutex::default(),
                 tally: Mutex::default(),
@@ -133,6 +144,14 @@ impl Recorder {
             copies_bodies: OnceLock::new(),
             pointers: watch::Sender::default(),
         }))
+    }
+
+    /// Creates a recorder that passes its steps to `sink`, and stores nothing.
+    pub fn with_sink(sink: Arc<dyn StepSink>) -> Self {
+        let recorder = Self::default();
+        recorder.0.sink.get_or_init(|| sink);
+        recorder.0.is_enabled.store(true, Relaxed);
+        recorder
     }
 
     /// Turns recording on or off, or changes its settings. The writer opens the store, and logs any error.
@@ -221,6 +240,9 @@ impl Recorder {
 
     /// Records what has just happened to an event.
     pub fn step(&self, event: &Received<'_>, step: Step) {
+        if let Some(sink) = self.0.sink.get() {
+            return sink.step(event, &step);
+        }
         self.push(Record::Step {
             event: key::of(&event.context),
             tenant: event.tenant.to_owned(),
@@ -286,6 +308,9 @@ impl Recorder {
     /// Waits up to a second for the earlier records to be stored. After a timeout or a failure, calls return at once
     /// until the store keeps up again.
     pub async fn flush(&self) {
+        if let Some(sink) = self.0.sink.get() {
+            return sink.flush();
+        }
         let shared = &self.0.shared;
         if !self.is_enabled() || shared.progress.borrow().is_behind {
             return;

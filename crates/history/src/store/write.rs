@@ -18,10 +18,14 @@ use crate::record::{DeliveryRecord, EventRecord, Record, State, Step, StepKind};
 const SET_QUEUED_AT: &str = "
     INSERT INTO {events} AS e {values} ON CONFLICT (event) DO UPDATE SET queued_at = excluded.queued_at WHERE e.queued_at = 0";
 
+/// Follows [`State::replaces`]. A final state replaces an open one whatever their times, because clocks differ.
 const UPSERT_STATE: &str = "
     INSERT INTO {states} AS s {values}
     ON CONFLICT (event, destination) DO UPDATE SET state = excluded.state, changed_at = excluded.changed_at
-    WHERE s.state <> 'delivered' AND (excluded.changed_at >= s.changed_at OR excluded.state = 'delivered')";
+    WHERE s.state <> 'delivered' AND CASE WHEN excluded.state IN ('queued', 'waiting', 'parked')
+        THEN s.state IN ('queued', 'waiting', 'parked') AND excluded.changed_at >= s.changed_at
+        ELSE s.state IN ('queued', 'waiting', 'parked') OR excluded.changed_at >= s.changed_at OR excluded.state = 'delivered'
+    END";
 
 /// The records of one partition.
 #[derive(Default)]
@@ -112,12 +116,17 @@ impl<'a> Batch<'a> {
             &*step.destination,
             step.detail.clone().into_bytes(),
         ]);
-        if step.replay.is_some() {
+        let Some(next) = step.state() else {
             return;
-        }
-        if !step.destination.is_empty() {
+        };
+        if !step.destination.is_empty() || next == State::Rerouted {
             self.routed.insert(event);
-            self.states.remove(&(event, ""));
+            if !self.dropped.contains(&event) {
+                self.states.remove(&(event, ""));
+            }
+            if step.destination.is_empty() {
+                return;
+            }
         } else if step.kind == StepKind::Dropped {
             self.dropped.insert(event);
         }
@@ -125,8 +134,8 @@ impl<'a> Batch<'a> {
             .states
             .entry((event, &step.destination))
             .or_insert((State::Queued, at));
-        if state.0 != State::Delivered {
-            *state = (step.kind.state(), at);
+        if next.replaces(state.0) {
+            *state = (next, at);
         }
     }
 
@@ -198,7 +207,7 @@ impl<'a> Batch<'a> {
                     terms.collect(),
                 ),
                 (
-                    "DELETE FROM {states} WHERE event {key} AND destination = ''",
+                    "DELETE FROM {states} WHERE event {key} AND destination = '' AND state <> 'dropped'",
                     routed.collect(),
                 ),
                 (UPSERT_STATE, states.collect()),

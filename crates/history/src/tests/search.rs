@@ -107,6 +107,28 @@ contract! {
         }
     }
 
+    fn a_final_state_wins_over_waiting_whatever_the_order_and_the_clocks(site) {
+        let mut store = site.store();
+        for (n, size) in (0..).zip([1, 100]) {
+            let event = Sample::new(&n.to_string(), n);
+            let records = [
+                event.record(),
+                event.step(1, StepKind::Filtered, "app", ""),
+                event.step(2, Waiting, "app", ""),
+                event.step(9, Waiting, "crm", ""),
+                event.step(3, StepKind::Rerouted, "crm", ""),
+                event.step(10, Failed, "crm", ""),
+                event.step(11, Parked, "", ""),
+                event.step(12, StepKind::Rerouted, "", ""),
+            ];
+            for batch in records.chunks(size) {
+                store.write(batch).unwrap();
+            }
+            let summary = timelines(&mut store, &event.id).remove(0).event.unwrap();
+            assert_eq!(Vec::from_iter(summary.destinations), [("app".into(), State::Filtered), ("crm".into(), State::Rerouted)]);
+        }
+    }
+
     fn dropping_an_event_for_all_destinations_ends_its_waits_and_the_gateways_record_may_come_last(site) {
         let (event, mut store) = (Sample::new("a", 0), site.store());
         let of_worker = Record::Event(EventRecord { queued_at: 0, ..event.event() });
