@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use tokio_retry::strategy::{ExponentialBackoff, jitter};
+use tokio_retry::strategy::ExponentialBackoff;
 
 /// The retry policy: how many attempts to make and how long to wait between them.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -48,7 +48,10 @@ impl Backoff {
         let doubled = ExponentialBackoff::from_millis(2).factor(first);
         let mut bounds = std::iter::once(self.first).chain(doubled);
         let bound = bounds.nth(attempts.saturating_sub(1).min(u64::BITS) as usize);
-        let jittered = jitter(bound.unwrap_or(self.most).min(self.most));
+        let jittered = bound
+            .unwrap_or(self.most)
+            .min(self.most)
+            .mul_f64(fastrand::f64());
         asked.map_or(jittered, |asked| {
             asked.min(MOST_ASKED) + jittered.min(Duration::from_secs(1))
         })

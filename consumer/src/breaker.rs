@@ -210,6 +210,7 @@ impl Breaker {
                 Admission::Call => return permit(false),
                 Admission::Probe => return permit(true),
                 Admission::WaitUntil(until) => tokio::select! {
+                    biased;
                     () = sleep_until(until) => {}
                     () = changed => {}
                 },

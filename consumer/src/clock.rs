@@ -10,17 +10,25 @@ pub(crate) fn wall_ms() -> u64 {
     SystemClock.wall_ms()
 }
 
+#[cfg(test)]
+thread_local! {
+    /// The time to which a test has set this thread's wall clock, and when it did so.
+    static SETTING: std::cell::Cell<Option<(u64, std::time::Instant)>> = const { std::cell::Cell::new(None) };
+}
+
 /// Returns the time in milliseconds since the Unix epoch. It advances with tokio's clock if a test has paused that.
 #[cfg(test)]
 pub(crate) fn wall_ms() -> u64 {
     static START: std::sync::LazyLock<(u64, std::time::Instant)> =
         std::sync::LazyLock::new(|| (SystemClock.wall_ms(), std::time::Instant::now()));
-    START.0
-        + milliseconds(
-            tokio::time::Instant::now()
-                .into_std()
-                .saturating_duration_since(START.1),
-        )
+    let (wall, since) = SETTING.get().unwrap_or(*START);
+    wall + milliseconds(tokio::time::Instant::from_std(since).elapsed())
+}
+
+/// Sets the wall clock of the current thread.
+#[cfg(test)]
+pub(crate) fn set_wall_ms(now: u64) {
+    SETTING.set(Some((now, tokio::time::Instant::now().into_std())));
 }
 
 pub(crate) fn milliseconds(duration: Duration) -> u64 {

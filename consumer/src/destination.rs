@@ -21,8 +21,8 @@ use hookgate_message::Received;
 use tokio::sync::SemaphorePermit;
 
 use crate::breaker::{AttemptPermit, Breaker, ProbeOrder};
+use crate::item::disambiguate;
 use crate::outcome::{FailedAttempt, Failure, ResponseCapture};
-use crate::parking::items::disambiguate;
 use crate::postgres::processed::Processed;
 use pace::Pace;
 

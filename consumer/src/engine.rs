@@ -10,7 +10,7 @@ mod dead_letters;
 mod lease;
 mod retry;
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -157,6 +157,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
             sleep(self.limits.drain).await;
         };
         tokio::select! {
+            biased;
             () = &mut all => return,
             () = too_late => self.cut.cancel(),
         }
@@ -235,7 +236,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         if !pulled.is_empty() {
             failpoint::here(failpoint::AFTER_RECEIVE);
         }
-        let mut by_key: HashMap<String, (Vec<InFlightEvent>, Vec<Receipt>)> = HashMap::new();
+        let mut by_key: BTreeMap<String, (Vec<InFlightEvent>, Vec<Receipt>)> = BTreeMap::new();
         for Pulled { event, receipt } in pulled {
             let (events, receipts) = by_key.entry(event.group().to_owned()).or_default();
             events.push(self.room.hold(event));

@@ -81,7 +81,17 @@ impl WorkerHistory {
             event,
             StepKind::Rerouted,
             destination,
-            "the routes no longer select this destination",
+            "the routes send the event to other destinations instead",
+        );
+    }
+
+    /// Ends the state for all destinations. Any step at a single destination does that too.
+    pub fn unparked(&self, event: &Event) {
+        self.step(
+            event,
+            StepKind::Rerouted,
+            "",
+            "no longer parked for all destinations",
         );
     }
 
@@ -117,10 +127,12 @@ impl WorkerHistory {
         response: ResponseCapture,
         latency: Duration,
         (breaker, is_owned): (&Breaker, bool),
+        is_from_queue: bool,
     ) {
         if self.0.is_enabled() {
             let mut step = attempt_step((event, destination), outcome, response, latency);
             step.is_owned = is_owned;
+            step.is_from_queue = is_from_queue;
             step.is_circuit_open = outcome.is_err() && breaker.is_open();
             self.0.step(event, step);
         }

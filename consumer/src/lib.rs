@@ -32,7 +32,7 @@
 //! | [`outcome`], [`backoff`], [`breaker`] | Failure classes, retry delays and the circuit breaker |
 //! | `retries` | Decides after each failure whether to retry or park an event |
 //! | [`parking`] | The store for parked events and delivery progress, in a file, DynamoDB or PostgreSQL |
-//! | `reshape` | Runs filters, refetches, transforms and templates |
+//! | `reshape`, `item` | Run filters, refetches, transforms and templates, and identify their items |
 //! | `notify` | Turns failing destinations, parked keys and rejecting sources into events |
 //! | `preview`, `sample` | Show the requests for an event, and send a test event |
 //! | `history` | Passes events, attempts and their results to the history |
@@ -77,6 +77,7 @@ pub mod guard;
 mod history;
 #[doc(hidden)]
 pub mod hosted;
+mod item;
 mod limits;
 mod notify;
 pub mod outcome;

@@ -24,6 +24,7 @@ use crate::route::SYSTEM;
 use crate::routing::Routing;
 use crate::routing::health::MAX_GAP;
 use crate::work::backlog::BacklogWorker;
+use crate::work::backlog::entry::RoutedEvent;
 use notification::{Notification, NotificationKind};
 use store::{INCIDENTS, Incident, IncidentStage, OF_DESTINATION};
 
@@ -315,23 +316,16 @@ impl<'a, D: Deliver, P: Parking> Notifier<'a, D, P> {
         };
         work.telemetry.history.event(&event);
         work.telemetry.filtered(&received, &routed.excluded);
+        let source = RoutedEvent {
+            routing,
+            received: &received,
+            routed: &routed,
+        };
         for name in &routed.selected {
-            let others = routed
-                .selected
-                .iter()
-                .filter(|other| *other != name)
-                .map(|other| (*other).to_owned())
-                .collect();
-            let mut entry = self.worker.new_entry(
-                (&event, &received),
-                name,
-                others,
-                AddReason::Waiting(Duration::ZERO, None),
-            );
+            let mut entry = source.entry(&event, name, AddReason::Waiting(Duration::ZERO, None));
             let mut key = runtime
                 .backlog
                 .key(BacklogId::new(event.group(), name), None);
-            routing.note_undecided(&mut entry.entry.route, &received, name, &routed.undecided);
             key.add(&mut entry, None).await?;
             self.worker.notify_of(&key);
         }

@@ -12,8 +12,8 @@ use hookgate_message::Received;
 use hookgate_template::program::Item;
 
 use crate::breaker::ProbeOrder;
+use crate::item::ItemPosition;
 use crate::outcome::FailedAttempt;
-use crate::parking::items::ItemPosition;
 use input::{InputCache, with_item};
 use refetch::Refetch;
 use script::{Script, ScriptOutput};

@@ -41,7 +41,12 @@ impl Route {
         fits(&self.kind, kind) && (source != SYSTEM || self.names_notifications())
     }
 
-    fn fits(&self, tenant: &str, source: &str, kind: &str) -> bool {
+    /// Returns whether the route can match any event of a source.
+    pub(crate) fn fits_source(&self, source: &str) -> bool {
+        fits(&self.source, source) && (source != SYSTEM || self.names_notifications())
+    }
+
+    pub(crate) fn fits(&self, tenant: &str, source: &str, kind: &str) -> bool {
         fits(&self.tenant, tenant) && fits(&self.source, source) && self.fits_type(source, kind)
     }
 }
@@ -117,6 +122,11 @@ impl RouteIndex {
             filters: filters.collect(),
             ..Self::new(routes)
         }
+    }
+
+    /// Compares the routes, but not their filters.
+    pub fn has_same_routes(&self, other: &Self) -> bool {
+        self.routes == other.routes
     }
 
     /// Returns the position and the route of each route that matches the tenant, in order.

@@ -1,11 +1,13 @@
 //! One version of a worker's destinations, routes and retry policy. A reload replaces them together.
 
+pub(crate) mod changes;
 pub(crate) mod filter;
 pub(crate) mod health;
 pub(crate) mod state;
 pub(crate) mod tenant;
 
 use std::collections::{BTreeMap, HashMap, HashSet};
+use std::hash::{BuildHasherDefault, DefaultHasher};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
@@ -20,6 +22,7 @@ use crate::destination::{Deliver, Destination, Destinations};
 use crate::reshape::Reshaper;
 use crate::reshape::script::Script;
 use crate::route::{self, Route, RouteIndex};
+use changes::RouteHistory;
 use state::{DestinationLoad, StoredPause};
 use tenant::TenantRouting;
 
@@ -109,11 +112,15 @@ impl<D> ActiveDestination<D> {
     }
 }
 
+/// Destinations by name. The hasher has fixed keys, so that the simulation visits them in the same order in every run.
+pub(crate) type ActiveDestinations<D> =
+    HashMap<String, Arc<ActiveDestination<D>>, BuildHasherDefault<DefaultHasher>>;
+
 /// Prepares destinations for use. One without a declaration is global.
 pub(crate) fn activate<D>(
     destinations: Destinations<D>,
     mut declarations: BTreeMap<String, Declaration>,
-) -> HashMap<String, Arc<ActiveDestination<D>>> {
+) -> ActiveDestinations<D> {
     let all = destinations.into_iter().map(|(name, destination)| {
         let declaration = declarations.remove(&name).unwrap_or_else(|| Declaration {
             at: KeyPath::new(&["destinations", &name]),
@@ -149,8 +156,11 @@ fn take_over<D>(new: &mut Arc<ActiveDestination<D>>, old: &Arc<ActiveDestination
 /// The destinations, the routes that select them, and the retry policy.
 pub(crate) struct Routing<D> {
     /// The destinations and routes of the configuration file.
-    destinations: Arc<HashMap<String, Arc<ActiveDestination<D>>>>,
+    destinations: Arc<ActiveDestinations<D>>,
     routes: Arc<RouteIndex>,
+    history: RouteHistory,
+    /// The names of the tenants that the file defines.
+    pub file_tenants: Arc<HashSet<String>>,
     /// The tenants of the management API.
     tenants: HashTrieMapSync<String, TenantRouting<D>>,
     pub backoff: Backoff,
@@ -169,10 +179,13 @@ impl<D: Deliver> Routing<D> {
         routes: RouteIndex,
         backoff: Backoff,
     ) -> Self {
+        let routes = Arc::new(routes);
         Self {
             has_guard: destinations.values().any(|to| to.call.guards_sequence()),
             destinations: Arc::new(activate(destinations, declarations)),
-            routes: Arc::new(routes),
+            history: RouteHistory::default().with(&routes, 0),
+            routes,
+            file_tenants: Arc::default(),
             tenants: HashTrieMapSync::new_sync(),
             backoff,
             version: 0,
@@ -184,6 +197,12 @@ impl<D: Deliver> Routing<D> {
         self.destinations
             .get(name)
             .or_else(|| self.owner(name)?.destinations.get(name))
+    }
+
+    /// Returns whether a destination exists, has been removed while this worker was running, or would belong to a tenant of
+    /// the management API, whose routes are refreshed before any entry is parked.
+    pub fn knows(&self, name: &str) -> bool {
+        self.get(name).is_some() || self.removed.contains(name) || self.owner(name).is_some()
     }
 
     /// Returns a tenant of the management API.
@@ -209,6 +228,8 @@ impl<D: Deliver> Routing<D> {
                         take_over(new, old);
                     }
                 }
+                let before = self.tenant(name).unwrap_or(&tenant);
+                tenant.history = before.history.with(&tenant.routes, self.version + 1);
                 self.tenants.insert(name.to_owned(), tenant)
             }
             None => self.tenants.remove(name),
@@ -216,6 +237,8 @@ impl<D: Deliver> Routing<D> {
         Self {
             destinations: Arc::clone(&self.destinations),
             routes: Arc::clone(&self.routes),
+            history: self.history.clone(),
+            file_tenants: Arc::clone(&self.file_tenants),
             tenants,
             backoff: self.backoff.clone(),
             has_guard: self.has_guard,
@@ -303,6 +326,7 @@ impl<D: Deliver> Routing<D> {
     /// unchanged. A destination that works is also kept if its successor's secrets cannot be used.
     pub fn inherit(&mut self, before: &Self) {
         (self.version, self.tenants) = (before.version + 1, before.tenants.clone());
+        self.history = before.history.with(&self.routes, self.version);
         let known = before.removed.iter().chain(before.destinations.keys());
         self.removed = Arc::new(
             known

@@ -247,15 +247,6 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
             .is_some_and(|runtime| runtime.backlog.is_enabled())
     }
 
-    /// Returns whether a destination exists, has been removed while this worker was running, or would belong to a tenant of
-    /// the management API, whose routes are refreshed before any entry is parked.
-    fn knows(&self, name: &str) -> bool {
-        let routing = self.routing.load();
-        routing.get(name).is_some()
-            || routing.removed.contains(name)
-            || routing.owner(name).is_some()
-    }
-
     /// Returns the total time for which a destination or a tenant has been paused, in milliseconds, as the parking store has
     /// it.
     fn time_paused(&self, destination: &str, tenant: &str) -> u64 {

@@ -46,7 +46,7 @@ pub struct ParsedSections {
     pub destinations: BTreeMap<String, Destination>,
     /// `[[routes]]`
     pub routes: Vec<Route>,
-    /// The destinations and routes in `[tenants]`.
+    /// All tenants of the file, with their destinations and routes.
     pub tenants: BTreeMap<String, Tenant>,
     /// Set if the file has `[api]`.
     pub api: Option<ApiUse>,
@@ -185,13 +185,15 @@ impl WorkerSections {
         let limits = limits(&file.queue, &KeyPath::new(&["worker"]), loader);
         let (destinations, declarations) = destinations::read(file, loader);
         let routes = routes::index(&routes::read(file, loader));
+        let mut routing = Routing::new(
+            destinations,
+            declarations,
+            routes,
+            backoff(&file.retry, loader),
+        );
+        routing.file_tenants = Arc::new(file.tenants.keys().cloned().collect());
         Some(WorkerPlan {
-            routing: Routing::new(
-                destinations,
-                declarations,
-                routes,
-                backoff(&file.retry, loader),
-            ),
+            routing,
             limits,
             parking: parking?,
             payloads: None,

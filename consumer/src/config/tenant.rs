@@ -1,8 +1,5 @@
 //! Builds the destinations and routes of a tenant that the management API defines, with the code that builds a file's.
 
-use std::collections::HashMap;
-use std::sync::Arc;
-
 use hookgate_config::problem::Problem;
 use hookgate_config::secret::Environment;
 
@@ -13,11 +10,11 @@ use super::sections::WorkerSections;
 use super::{destinations, routes};
 use crate::destination::ConfiguredDestination;
 use crate::route::RouteIndex;
-use crate::routing::{ActiveDestination, activate};
+use crate::routing::{ActiveDestinations, activate};
 
 /// The destinations and routes of one tenant. Creating a plan opens no connection.
 pub struct TenantPlan {
-    pub(crate) destinations: HashMap<String, Arc<ActiveDestination<ConfiguredDestination>>>,
+    pub(crate) destinations: ActiveDestinations<ConfiguredDestination>,
     pub(crate) routes: RouteIndex,
 }
 

@@ -22,10 +22,10 @@ use crate::parking::kept::KeepError;
 use crate::parking::view::ParkedView;
 use crate::parking::{FailureRecord, Parking, ParkingError, is_finished};
 use crate::reshape::input::InputCache;
-use crate::routing::filter::FilterResult;
+use crate::routing::changes::without;
 use crate::routing::tenant::TenantMode;
 use crate::work::backlog::BacklogWorker;
-use crate::work::backlog::reroute::predecessor;
+use crate::work::backlog::entry::RoutedEvent;
 use crate::work::tenants::has_been_held;
 use crate::work::{self, WorkOutcome};
 
@@ -126,6 +126,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
             ParkedView::for_all(&*self.work.parking),
         );
         let done = parking.done(event.known_by()).await?;
+        let is_parked = for_all.key(event.group()).await?.is_some();
         let mode = self.work.tenant_mode(event, None).await;
         if mode == Some(TenantMode::Discard) || has_been_held(event, &done) {
             return Ok(WorkOutcome::Done {
@@ -139,7 +140,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
             .backlog_worker()
             .filter(|_| mode.is_some() && self.work.is_backlog_enabled())
             && !is_finished(&done)
-            && for_all.key(event.group()).await?.is_none()
+            && !is_parked
             && let Some(at) =
                 park_at_destinations(&backlog, event, after.clone(), &failed, done.clone()).await?
         {
@@ -179,45 +180,28 @@ async fn park_at_destinations<D: Deliver, P: Parking>(
                 received,
             ))
         });
-    let Some((
-        FilterResult {
-            selected,
-            excluded,
-            undecided,
-        },
-        received,
-    )) = routed
-    else {
+    let Some((routed, received)) = &routed else {
         return Ok(None);
     };
-    if !done.is_empty() {
-        backlog
-            .record_unreached(event.group(), received.kind, &selected, &done)
-            .await?;
-    }
-    backlog.work.telemetry.filtered(&received, &excluded);
-    let records = backlog.runtime.backlog.store.records(event.group()).await?;
-    for name in &selected {
-        if done.iter().any(|done| done == name) {
-            continue;
-        }
-        let others = selected
-            .iter()
-            .filter(|other| {
-                *other != name && predecessor(&routing, &selected, &records, other).is_none()
-            })
-            .map(|other| (*other).to_owned());
+    backlog
+        .work
+        .telemetry
+        .filtered(received, &without(&routed.excluded, &done));
+    let letter = RoutedEvent {
+        routing: &routing,
+        received,
+        routed,
+    };
+    for name in without(&routed.selected, &done) {
         let failed = FailureRecord {
-            destination: (*name).to_owned(),
+            destination: name.to_owned(),
             ..failed.clone()
         };
-        let mut new = backlog.new_entry(
-            (&*backlog.work.keep(event).await?, &received),
+        let mut new = letter.entry(
+            &*backlog.work.keep(event).await?,
             name,
-            others.collect(),
             AddReason::Failed(failed.clone()),
         );
-        routing.note_undecided(&mut new.entry.route, &received, name, &undecided);
         if !new.is_guarded {
             let entries = ParkedView::new(&*backlog.work.parking, ParkedScope::Destination(name));
             new.position = place(&entries, event, after.clone()).await?;
@@ -227,7 +211,7 @@ async fn park_at_destinations<D: Deliver, P: Parking>(
             .runtime
             .backlog
             .key(BacklogId::new(event.group(), name), None);
-        done.push((*name).to_owned());
+        done.push(name.to_owned());
         key.refresh().await?;
         key.add(&mut new, Some(&done)).await?;
         work::report_parked(&backlog.work.telemetry, event, &failed);

@@ -48,14 +48,15 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         let start = async {
             loop {
                 tokio::select! {
-                    Some(id) = asked.recv() => queues.push(id),
-                    Some(id) = self.next_own_retry() => queues.push(id),
+                    biased;
                     Some(ended) = tasks.join_next_with_id() => {
                         let task = ended.map_or_else(|error| error.id(), |(id, ())| id);
                         if let Some(id) = running.remove(&task) {
                             queues.finish(&id);
                         }
                     }
+                    Some(id) = self.next_own_retry() => queues.push(id),
+                    Some(id) = asked.recv() => queues.push(id),
                 }
                 while let Some(id) = queues.pop(at_once) {
                     let (engine, shared, key) = (Arc::clone(self), Arc::clone(&shared), id.clone());
@@ -114,10 +115,12 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         }
     }
 
-    /// Scans all parked keys, sends those marked for retry to `found`, and updates the parking metrics. The destination
+    /// Scans all parked keys, sends those that can continue to `found`, and updates the parking metrics. The destination
     /// is empty for a key that is parked for all destinations.
     async fn look(&self, found: &mpsc::Sender<BacklogId>) -> Result<(), ParkingError> {
         let parked = ParkedView::new(&*self.work.parking, ParkedScope::Everything);
+        let backlog = self.work.backlog_worker();
+        let backlog = backlog.as_ref();
         let totals = parked.survey(|group, parts| async move {
             if parts
                 .for_all
@@ -125,9 +128,11 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
             {
                 let _ = found.send(BacklogId::new(&group, "")).await;
             }
-            for record in parts.records {
-                if record.state == BacklogState::Retry {
-                    let _ = found.send(record.id).await;
+            for record in &parts.records {
+                if record.state == BacklogState::Retry
+                    || backlog.is_some_and(|backlog| backlog.may_resume(record, &parts.records))
+                {
+                    let _ = found.send(record.id.clone()).await;
                 }
             }
         });
@@ -197,6 +202,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
             self.work.again(first, rate, &taken).await
         };
         tokio::select! {
+            biased;
             goes_on = again => goes_on,
             never = taken.keep() => never,
         }

@@ -31,25 +31,12 @@ impl WorkerInstance {
 
     /// Replaces a tenant. `version` is the version of the control store in which it last changed.
     pub fn set_tenant(&self, name: &str, plan: TenantPlan, mode: TenantMode, version: u64) {
-        let (
-            TenantPlan {
-                destinations,
-                routes,
-            },
-            _changing,
-        ) = (plan, self.lock_routing());
-        self.work.replace_tenant(
-            name,
-            Some(TenantRouting {
-                version,
-                mode,
-                destinations,
-                routes,
-            }),
-        );
+        let tenant = TenantRouting::new(version, mode, plan.destinations, plan.routes);
+        let _changing = self.lock_routing();
+        self.work.replace_tenant(name, Some(tenant));
     }
 
-    /// Forgets a tenant, so that only the file's routes apply to its events.
+    /// Forgets a tenant. Its events wait until the API or the file defines it again.
     pub fn remove_tenant(&self, name: &str) {
         let _changing = self.lock_routing();
         self.work.replace_tenant(name, None);

@@ -6,6 +6,7 @@
 //! | Module | Responsibility |
 //! |---|---|
 //! | [`record`] | The stored key records and entries |
+//! | [`route_check`] | The part of a key record that says with which routes its entries agree |
 //! | [`store`] | The interface that each parking store implements |
 //! | [`key`] | The state transitions of one key at one destination |
 //! | [`writer`] | Combines concurrent writes into batches |
@@ -17,6 +18,7 @@
 pub(crate) mod key;
 pub(crate) mod parked;
 pub(crate) mod record;
+pub(crate) mod route_check;
 pub(crate) mod settings;
 pub(crate) mod store;
 mod writer;

@@ -14,6 +14,7 @@ use super::view::ParkedView;
 use super::{EVENTS_PAGE, Key, KeyState, Parking, ParkingError};
 use crate::event::Event;
 use crate::parking::backlog::parked::ParkedScope;
+use crate::parking::backlog::record::is_suspension;
 pub use filter::KeyFilter;
 pub(crate) use removals::RelatedStores;
 use removals::Removals;
@@ -231,7 +232,9 @@ impl Command {
             && self
                 .id
                 .as_ref()
-                .map_or(row.error.is_none(), |id| *id != row.first)
+                .map_or(row.error.as_deref().is_none_or(is_suspension), |id| {
+                    *id != row.first
+                })
     }
 
     async fn change(

@@ -197,4 +197,4 @@ macro_rules! parked_in_backlog {
         }
     };
 }
-pub(super) use parked_in_backlog;
+pub(crate) use parked_in_backlog;

@@ -20,10 +20,10 @@ use crate::outcome::{FailedAttempt, Failure, ResponseCapture};
 use crate::parking::Parking;
 use crate::reshape::input::InputCache;
 use crate::reshape::script::any_passes;
+use crate::routing::tenant::is_held;
 use crate::routing::{ActiveDestination, Routing};
 use crate::telemetry::trace::AttemptSpan;
 use crate::work::items::ItemBatch;
-use crate::work::tenants::is_held;
 use crate::work::{Processor, WorkLease};
 
 const REMOVED: &str = "the destination was removed from the configuration";

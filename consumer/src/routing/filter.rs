@@ -3,9 +3,10 @@
 //! Routing never waits for a filter. If one is slow, fails or needs a body from the payload store, its destination stays
 //! selected, and the filter runs in that destination's attempt, where it delays no other.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use hookgate_message::Received;
+use tokio::time::Instant;
 
 use super::Routing;
 use crate::destination::Deliver;
@@ -52,7 +53,7 @@ pub(crate) fn decide(
 }
 
 impl<D: Deliver> Routing<D> {
-    fn has_filters(&self, tenant: &str) -> bool {
+    pub fn has_filters(&self, tenant: &str) -> bool {
         !self.routes.filters.is_empty()
             || self
                 .tenant(tenant)
@@ -76,19 +77,26 @@ impl<D: Deliver> Routing<D> {
         digest_of(&self.filters(event, destination))
     }
 
+    /// Returns a digest of a destination's name and its filters for an event.
+    fn named_digest(&self, event: &Received<'_>, name: &str) -> u64 {
+        name.bytes()
+            .fold(self.filters_digest(event, name), |digest, byte| {
+                (digest ^ u64::from(byte)).wrapping_mul(FNV_PRIME)
+            })
+    }
+
     /// Returns a number that changes when an event's destinations other than `destination`, or their filters, do.
     fn others_digest(&self, event: &Received<'_>, destination: &str) -> u64 {
         let names = self.route(event).unwrap_or_default();
-        let digests = names
-            .into_iter()
-            .filter(|name| *name != destination)
-            .map(|name| {
-                name.bytes()
-                    .fold(self.filters_digest(event, name), |digest, byte| {
-                        (digest ^ u64::from(byte)).wrapping_mul(FNV_PRIME)
-                    })
-            });
-        digests.fold(0, u64::wrapping_add)
+        let others = names.into_iter().filter(|name| *name != destination);
+        others
+            .map(|name| self.named_digest(event, name))
+            .fold(0, u64::wrapping_add)
+    }
+
+    /// Returns whether another destination was undecided beside an undecided entry, and still has the same filters.
+    pub fn is_unchanged_for(&self, route: &EntryRoute, event: &Received<'_>, other: &str) -> bool {
+        route.undecided.contains(&self.named_digest(event, other))
     }
 
     /// Returns whether a late verdict on an entry agrees with the verdicts at the other destinations. They all follow the old
@@ -117,6 +125,10 @@ impl<D: Deliver> Routing<D> {
         route.has_passed = !undecided.contains(&destination);
         if !route.has_passed {
             route.pending_filters = Some(self.filters_digest(event, destination));
+            route.undecided = undecided
+                .iter()
+                .map(|name| self.named_digest(event, name))
+                .collect();
             route.other_filters = Some(self.others_digest(event, destination));
         }
     }

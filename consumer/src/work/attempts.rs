@@ -5,7 +5,7 @@ mod single;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hookgate_message::{Message, Received};
+use hookgate_message::{Message, Received, tenant_version};
 use tokio::time::{Instant, sleep};
 
 use super::age_record::AgeRecord;
@@ -20,6 +20,7 @@ use crate::reshape::script::{Script, digest_of};
 use crate::retries::{NextStep, Retries, expiry_message};
 use crate::routing::ActiveDestination;
 use crate::routing::filter::decide;
+use crate::routing::tenant::TenantMode;
 use crate::{clock, program};
 
 /// The maximum length of a stored error message in bytes. A handler's error could otherwise exceed DynamoDB's item size
@@ -51,8 +52,8 @@ pub(super) enum Undelivered {
     Cancelled,
     /// The event must be parked.
     Failed(FailureRecord),
-    /// After a reload, the routes no longer send the event to this destination.
-    Deselected,
+    /// The destination's routes or the state of the event's tenant have changed, so the caller has to decide again.
+    RoutesChanged,
     /// The filters of the destination's routes exclude the event.
     Filtered,
     /// The event is to wait in the backlog, for at least this long, with its failures so far.
@@ -96,6 +97,8 @@ struct AttemptSeries<'a, D, P> {
     event: &'a Received<'a>,
     message: &'a Message,
     retries: Retries,
+    /// Whether the event has no entry yet, and gets one if it keeps failing.
+    is_from_queue: bool,
     cache: &'a InputCache,
     /// The filters that could not be decided at once.
     filters: Vec<Script>,
@@ -163,14 +166,14 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         };
         let filters_digest = (!has_passed).then(|| digest_of(&filters));
         let small = message.object().is_none().then_some(cache);
-        match decide(&filters, event, small, std::time::Instant::now()) {
+        match decide(&filters, event, small, Instant::now()) {
             Some(true) => filters.clear(),
             Some(false) => return Err(SeriesEnd::Undelivered(Undelivered::Filtered)),
             None => {}
         }
         let destination = &active.destination;
-        let has_record = matches!(origin, Origin::Queue | Origin::Redelivery)
-            && destination.call.max_age().is_some();
+        let is_from_queue = matches!(origin, Origin::Queue | Origin::Redelivery);
+        let has_record = is_from_queue && destination.call.max_age().is_some();
         let mut series = AttemptSeries {
             work: self,
             name,
@@ -183,6 +186,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
             filters,
             filters_digest,
             retries: Retries::new(&destination.breaker, origin == Origin::Replay),
+            is_from_queue: is_from_queue && self.is_backlog_enabled(),
             first_at: clock::wall_ms(),
             error: String::new(),
             record: has_record
@@ -344,20 +348,24 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
         std::future::pending::<()>().await;
     }
 
-    /// Returns how the series ends if reloads have removed, deselected or replaced its destination.
+    /// Returns how the series ends if reloads have removed or replaced its destination, or changed its routes.
     fn effect_of_reloads(&self, error: &str) -> Option<SeriesEnd> {
         let routing = self.work.routing.load();
         if routing.version == self.version {
             return None;
         }
+        let tenant = self.event.tenant;
+        if self.work.is_backlog_enabled()
+            && self.work.known_mode(tenant, tenant_version(self.message))
+                != Some(TenantMode::Deliver)
+        {
+            return Some(SeriesEnd::Undelivered(Undelivered::RoutesChanged));
+        }
         let Some(current) = routing.get(self.name) else {
             return Some(self.failure(removal_message(self.name, error)));
         };
-        if !routing
-            .route(self.event)
-            .is_some_and(|names| names.contains(&self.name))
-        {
-            return Some(SeriesEnd::Undelivered(Undelivered::Deselected));
+        if routing.has_changed(self.version, tenant, self.name) {
+            return Some(SeriesEnd::Undelivered(Undelivered::RoutesChanged));
         }
         let has_other_filters = self
             .filters_digest

@@ -4,28 +4,41 @@
 //! |---|---|
 //! | [`dispatch`] | Passes an event from the queue to all of its destinations or their backlogs |
 //! | [`patience`] | Decides when an event has waited too long for a destination |
-//! | [`reroute`] | Moves an entry whose destination the routes no longer select |
+//! | [`entry`] | Builds the entries of a routed event |
 //! | [`scheduler`] | Finds a destination's due keys, and limits how many are in progress |
 //! | [`drain`] | Delivers the entries of one key |
+//! | [`turn`], [`settle`] | Attempt one entry, and store the result |
+//! | [`held`] | Routes the events of a tenant that was paused or unknown |
+//! | [`route_rules`] | Decides what a change of the routes means for stored entries |
+//! | [`handover`] | Moves entries to the destinations that replace theirs |
+//! | [`clearance`] | Makes those destinations wait for them |
+//! | [`sweep`] | Visits all keys after a change of the routes or the clock |
 //! | [`lease`] | Holds the lease on a key during an attempt |
 //! | [`monitor`] | Polls the store for pauses and for backlogs that other workers have started |
 //! | [`pause`] | Keeps the circuit breakers and the stored pauses in step |
 
+mod clearance;
 pub(crate) mod dispatch;
 mod drain;
+pub(crate) mod entry;
+mod handover;
+mod held;
 mod lease;
 mod monitor;
 pub(crate) mod patience;
 mod pause;
-pub(crate) mod reroute;
+mod route_rules;
 pub(crate) mod scheduler;
+mod settle;
+mod sweep;
+mod turn;
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use arc_swap::ArcSwap;
-use tokio::sync::{Notify, Semaphore, mpsc, oneshot};
+use tokio::sync::{Notify, mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -66,8 +79,9 @@ pub(crate) struct BacklogRuntime {
     /// The total size of the events whose attempts have outlasted their messages.
     detached_bytes: AtomicUsize,
     load: patience::WorkerLoad,
-    /// Allows one large event at a time to be fetched in order to route it again.
-    large_reroutes: Semaphore,
+    /// For the keys whose checks an earlier release keeps erasing: the digest of the routes, and the first position that
+    /// has not been reviewed.
+    reviewed: tokio::sync::Mutex<HashMap<BacklogId, (u64, String)>>,
 }
 
 impl BacklogRuntime {
@@ -86,9 +100,9 @@ impl BacklogRuntime {
             poll_requests: tokio::sync::Mutex::default(),
             refreshing: tokio::sync::Mutex::default(),
             drains: Mutex::default(),
+            reviewed: tokio::sync::Mutex::default(),
             unsaved_holds: Mutex::default(),
             detached_bytes: AtomicUsize::new(0),
-            large_reroutes: Semaphore::new(1),
             load: patience::WorkerLoad::new(limits.max_in_flight),
         }))
     }

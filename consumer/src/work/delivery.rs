@@ -2,13 +2,17 @@
 
 use hookgate_history::StepKind;
 use hookgate_message::Received;
+use tokio::time::Instant;
 
 use super::attempts::{Origin, Selection, Undelivered};
 use super::{Processor, WorkError, WorkLease};
 use crate::destination::Deliver;
 use crate::event::Event;
+use crate::parking::backlog::record::{EntryRoute, WITHOUT_ROUTE};
 use crate::parking::{FailureRecord, Parking, is_finished};
 use crate::reshape::input::InputCache;
+use crate::reshape::script::Script;
+use crate::routing::filter::decide;
 use crate::{clock, failpoint};
 
 /// The combined result of delivering an event to its destinations. Both variants list the destinations that received
@@ -48,6 +52,19 @@ pub(super) fn unattempted(error: String) -> FailureRecord {
     }
 }
 
+/// Like [`unattempted`], at one destination.
+pub(super) fn unattempted_at(destination: &str, error: String) -> FailureRecord {
+    FailureRecord {
+        destination: destination.to_owned(),
+        ..unattempted(error)
+    }
+}
+
+/// Returns the error of an event that is owed to a destination without a route.
+pub(super) fn unrouted_message(destination: &str) -> String {
+    format!("{WITHOUT_ROUTE} `{destination}` any more")
+}
+
 impl<D: Deliver, P: Parking> Processor<D, P> {
     /// Delivers an event to each of its destinations that is not listed in `done`.
     pub(super) async fn deliver(
@@ -71,9 +88,11 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         };
         let (mut pending, mut is_noted) = (Vec::new(), false);
         let (cache, mut is_filtered) = (InputCache::default(), false);
+        let filters = self.filters_by_destination(&received);
         'routing: loop {
-            let Some(version) = self.route(&received, &done, &mut pending) else {
-                return Ok(DeliveryResult::Dead(unattempted(NO_ROUTE.into()), done));
+            let version = match self.route(event, &received, &done, &mut pending) {
+                Ok(version) => version,
+                Err(failed) => return Ok(DeliveryResult::Dead(failed, done)),
             };
             while let Some(name) = pending.pop() {
                 let selection = Selection {
@@ -95,8 +114,15 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
                         is_filtered = true;
                         continue;
                     }
-                    Err(Undelivered::Deselected) => {
-                        self.telemetry.history.rerouted(event, &name);
+                    Err(Undelivered::RoutesChanged) => {
+                        pending.push(name);
+                        // A deleted route has no filter that could exclude the event later.
+                        let small = (!event.is_large()).then_some(&cache);
+                        for (name, filters) in &filters {
+                            if decide(filters, &received, small, Instant::now()) == Some(false) {
+                                pending.retain(|other| other != name);
+                            }
+                        }
                         continue 'routing;
                     }
                     Err(Undelivered::Cancelled | Undelivered::Deferred(..)) => {
@@ -109,19 +135,8 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
                 done.push(name.clone());
                 // Skip the progress record for the last destination, because the message is acknowledged next.
                 if let Some(next) = pending.last() {
-                    // Otherwise the event would count as delivered while that destination's circuit is open.
-                    self.telemetry.history.step(
-                        event,
-                        StepKind::Waiting,
-                        next,
-                        "for its turn at this destination",
-                    );
-                    self.insist(event.group(), hold, || {
-                        self.parking.progress(event.known_by(), &done)
-                    })
-                    .await?;
+                    self.record_progress(event, &done, next, hold).await?;
                     is_noted = true;
-                    failpoint::here(failpoint::AFTER_PROGRESS);
                     self.finish_items(event, &name).await;
                 }
             }
@@ -133,24 +148,80 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         }
     }
 
+    /// Records that an event has reached the destinations `done`, and is now for `next`.
+    async fn record_progress(
+        &self,
+        event: &Event,
+        done: &[String],
+        next: &str,
+        hold: &impl WorkLease,
+    ) -> Result<(), WorkError> {
+        let history = &self.telemetry.history;
+        // Otherwise the event would count as delivered while that destination's circuit is open.
+        history.step(
+            event,
+            StepKind::Waiting,
+            next,
+            "for its turn at this destination",
+        );
+        history.flush().await;
+        let write = || self.parking.progress(event.known_by(), done);
+        self.insist(event.group(), hold, write).await?;
+        failpoint::here(failpoint::AFTER_PROGRESS);
+        Ok(())
+    }
+
+    /// Returns the current filters of each of an event's destinations, or nothing if its tenant has no filters.
+    fn filters_by_destination(&self, event: &Received<'_>) -> Vec<(String, Vec<Script>)> {
+        let routing = self.routing.load();
+        let names = routing
+            .has_filters(event.tenant)
+            .then(|| routing.route(event));
+        let names = names.flatten().unwrap_or_default().into_iter();
+        names
+            .map(|name| (name.to_owned(), routing.filters(event, name)))
+            .collect()
+    }
+
     /// Sets `pending` to the destinations that must still receive the event, with the next one last. Returns the version
-    /// of the routing, or `None` if no route matches.
+    /// of the routing, or the reason for parking the event.
     ///
-    /// A destination in `pending` that has been removed stays there, so that the event is parked for it.
+    /// A destination in `pending` stays there unless others have replaced it. If it has been removed, its attempt fails.
     fn route(
         &self,
-        event: &Received<'_>,
+        event: &Event,
+        received: &Received<'_>,
         done: &[String],
         pending: &mut Vec<String>,
-    ) -> Option<u64> {
+    ) -> Result<u64, FailureRecord> {
         let routing = self.routing.load();
-        pending.retain(|name| routing.get(name).is_none());
-        let names = routing.route(event)?.into_iter().rev();
+        let matched = routing
+            .route(received)
+            .ok_or_else(|| unattempted(NO_ROUTE.into()))?;
+        pending.retain(|name| !matched.contains(&name.as_str()));
+        for name in std::mem::take(pending) {
+            let exists = routing.get(&name).is_some();
+            let replacement = routing.replacement(&EntryRoute::of(received), &[], 0, &name);
+            if exists && replacement.is_certain && !replacement.successors.is_empty() {
+                self.telemetry.history.rerouted(event, &name);
+            } else if exists
+                && !routing
+                    .source_routes(received.tenant, received.source)
+                    .names(&name)
+            {
+                let error =
+                    unrouted_message(&name) + ": restore the route before you retry the key";
+                return Err(unattempted_at(&name, error));
+            } else {
+                pending.push(name);
+            }
+        }
+        let names = matched.into_iter().rev();
         pending.extend(
             names
                 .filter(|name| !done.iter().any(|done| done == name))
                 .map(str::to_owned),
         );
-        Some(routing.version)
+        Ok(routing.version)
     }
 }

@@ -17,10 +17,9 @@ use ring::digest::{Context, SHA256};
 use super::{Processor, WorkLease};
 use crate::destination::Deliver;
 use crate::event::Event;
+use crate::item::ItemPosition;
 use crate::outcome::{Counting, FailedAttempt, ResponseCapture};
-use crate::parking::items::{
-    ItemPosition, finished_digest, log_deletion, progress_key, skipped_key,
-};
+use crate::parking::items::{finished_digest, log_deletion, progress_key, skipped_key};
 use crate::parking::{Parking, ParkingError};
 use crate::reshape::Items;
 use crate::reshape::input::InputCache;

@@ -32,7 +32,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
             return Ok(WorkOutcome::Parked);
         };
         let mut was_noted = !lookup.done.is_empty();
-        if self.refresh.get().is_some()
+        if (self.refresh.get().is_some() || was_noted || !lookup.records.is_empty())
             && let Some(at) = Box::pin(self.hold_or_discard(event, &lookup, hold)).await?
         {
             self.telemetry.event(if at.is_empty() {
@@ -180,6 +180,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         }
         self.insist(key, hold, || self.resume(event, is_itself))
             .await?;
+        self.correct_history(event).await;
         self.telemetry.event("followed");
         Ok(true)
     }
@@ -203,7 +204,23 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
             )
         };
         self.insist(event.group(), hold, store).await?;
+        self.correct_history(event).await;
         Ok(WorkOutcome::Parked)
+    }
+
+    /// Ends an event's state of being parked for all destinations, if a retry has removed it before that state was recorded.
+    async fn correct_history(&self, event: &Event) {
+        let history = &self.telemetry.history;
+        if history.0.is_enabled() {
+            history.flush().await;
+            if let Ok(first) = ParkedView::for_all(&*self.parking)
+                .first(event.group())
+                .await
+                && first.is_none_or(|first| first.event.sequence > event.sequence)
+            {
+                history.unparked(event);
+            }
+        }
     }
 
     /// Updates the parking store after an attempt to delete the event's message. The event's progress record is kept

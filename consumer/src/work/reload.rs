@@ -2,16 +2,15 @@
 //!
 //! Leases and the order of events do not depend on the routing, so a reload neither releases nor repeats an event. An
 //! attempt in progress finishes at the destination at which it started. An event that waits for a replaced destination
-//! continues with its successor, and one that waits for a removed destination is parked. If the routes no longer select
-//! the destination for which an event waits, the event is routed again.
+//! continues with its successor, and one that waits for a removed destination is parked. `backlog::route_rules` decides
+//! what a change of the routes means for a waiting event.
 
 use std::sync::Arc;
 
-use super::tenants::is_held;
 use super::{LOG_TARGET, Processor};
 use crate::destination::Deliver;
 use crate::routing::Routing;
-use crate::routing::tenant::TenantRouting;
+use crate::routing::tenant::{TenantRouting, is_held};
 
 impl<D: Deliver, P> Processor<D, P> {
     /// Applies `routing`. Calls must not overlap.

@@ -88,6 +88,8 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         }
         if at.is_empty() && !is_filtered {
             history.dropped_by_routes(event);
+        } else if !at.is_empty() && at.len() == parked.done.len() {
+            history.unparked(event);
         }
         history.flush_event(event).await;
         failpoint::here(failpoint::AFTER_RETRY);

@@ -1,8 +1,8 @@
 //! Decides whether this worker may route an event of a tenant that the management API defines.
 //!
 //! A gateway may know a tenant's settings before this worker does. The worker therefore refreshes its copy if the event was
-//! accepted with a later version, or if the copy would make it park the event. If it cannot, or the tenant is paused, the
-//! event moves to the tenant's [`held_backlog`], from which it is routed later like an event whose routes have changed.
+//! accepted with a later version, or if the copy would make it park the event. If it cannot, or the tenant is paused or
+//! unknown, the event moves to the tenant's [`held_backlog`]. The later events of its key follow it until that is empty.
 
 use std::sync::Arc;
 
@@ -15,9 +15,10 @@ use super::{Processor, WorkError, WorkLease};
 use crate::broker::REST;
 use crate::destination::Deliver;
 use crate::event::Event;
+use crate::parking::backlog::record::KeyRecord;
 use crate::parking::backlog::store::KeyLookup;
 use crate::parking::{Parking, is_finished};
-use crate::routing::tenant::{TenantMode, TenantRouting, held_backlog};
+use crate::routing::tenant::{TenantMode, held_backlog, is_held};
 
 /// Applies the current settings of the named tenant. The result is `false` if they cannot be read.
 pub type TenantRefresh = Box<dyn Fn(String) -> BoxFuture<'static, bool> + Send + Sync>;
@@ -34,10 +35,6 @@ fn source_of(event: &Event) -> (&str, &str) {
 /// Returns whether an event with this progress has been added to its tenant's backlog, which stands for all destinations.
 pub(crate) fn has_been_held(event: &Event, done: &[String]) -> bool {
     !done.is_empty() && done.contains(&held_backlog(source_of(event).0))
-}
-
-pub(crate) fn is_held<D>(tenant: Option<&TenantRouting<D>>) -> bool {
-    tenant.is_some_and(|tenant| tenant.mode == TenantMode::Hold)
 }
 
 impl<D: Deliver, P: Parking> Processor<D, P> {
@@ -66,13 +63,24 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         if is_doubtful && !refresh(tenant.to_owned()).await {
             return None;
         }
-        Some(
-            match self.routing.load().tenant(tenant).map(|known| known.mode) {
-                // Without a version, the event belongs to a tenant of the file that has the name of a deleted one.
-                Some(TenantMode::Discard) if version.is_none() => TenantMode::Deliver,
-                mode => mode.unwrap_or(TenantMode::Deliver),
-            },
-        )
+        self.known_mode(tenant, version)
+    }
+
+    /// Like [`Self::tenant_mode`], without a refresh. An event has a `version` if the API defined its tenant when it arrived.
+    pub(super) fn known_mode(&self, tenant: &str, version: Option<u64>) -> Option<TenantMode> {
+        let routing = self.routing.load();
+        match routing.tenant(tenant).map(|known| known.mode) {
+            // Without a version, the event belongs to a tenant of the file that has the name of a deleted one.
+            Some(TenantMode::Discard) if version.is_none() => Some(TenantMode::Deliver),
+            // The control store may have been lost. The global routes alone would leave out the tenant's destinations.
+            None if version.is_some()
+                && self.refresh.get().is_some()
+                && !routing.file_tenants.contains(tenant) =>
+            {
+                None
+            }
+            mode => mode.or(Some(TenantMode::Deliver)),
+        }
     }
 
     /// Returns `None` if an event can be routed now. Otherwise holds or discards it, and returns its new progress, which is
@@ -86,13 +94,17 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         if has_been_held(event, &lookup.done) {
             return Ok(Some(lookup.done.clone()));
         }
+        let follows_held = lookup.records.iter().any(KeyRecord::is_held);
         while !is_finished(&lookup.done) {
             match self.tenant_mode(event, None).await {
-                Some(TenantMode::Deliver) => break,
+                Some(TenantMode::Deliver) if !follows_held => break,
                 Some(TenantMode::Discard) => return Ok(Some(Vec::new())),
-                Some(TenantMode::Hold) | None => {}
+                Some(TenantMode::Deliver | TenantMode::Hold) | None => {}
             }
-            if let Some(worker) = self.backlog_worker().filter(|_| self.is_backlog_enabled()) {
+            if let Some(worker) = self
+                .backlog_worker()
+                .filter(|_| follows_held || self.is_backlog_enabled())
+            {
                 let mode = DispatchMode::Held(held_backlog(source_of(event).0));
                 let progress = Box::pin(worker.dispatch(event, lookup, &mode, hold)).await?;
                 return Ok(progress.ok().map(|progress| progress.done));

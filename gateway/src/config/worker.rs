@@ -33,8 +33,6 @@ impl WorkerSettings {
                 },
             )
         });
-        let tenants =
-            tenants.filter(|(_, of)| !of.destinations.is_empty() || !of.routes.is_empty());
         let admin_listen = config.worker.admin_listen;
         let sqs = &config.queue.sqs;
         let parsed = ParsedSections {

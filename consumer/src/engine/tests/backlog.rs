@@ -64,10 +64,8 @@ impl Fleet {
         };
         let tenants = self.destinations.keys().map(String::as_str).chain(["a+b"]);
         let routes = self.first_routes.clone();
-        self.reload(
-            &engine.work,
-            routes.unwrap_or_else(|| tenants.map(route).collect()),
-        );
+        let routing = self.routing(routes.unwrap_or_else(|| tenants.map(route).collect()));
+        engine.work.routing.store(Arc::new(routing));
         tokio::join!(engine.run(), async {
             story(&engine.work).await;
             self.rig.stop.cancel();
@@ -75,6 +73,10 @@ impl Fleet {
     }
 
     fn reload(&self, work: &Processor<Effects, FileParking>, routes: Vec<Route>) {
+        work.reload(self.routing(routes));
+    }
+
+    fn routing(&self, routes: Vec<Route>) -> Routing<Effects> {
         let destination = |(name, call): (&String, &Effects)| {
             let breaker = Breaker::new(breaker::Limits {
                 failures: 3,
@@ -89,12 +91,12 @@ impl Fleet {
             )
         };
         let destinations = self.destinations.iter().map(destination).collect();
-        work.reload(Routing::new(
+        Routing::new(
             destinations,
             BTreeMap::new(),
             crate::route::RouteIndex::new(routes),
             Backoff::default(),
-        ));
+        )
     }
 
     /// Makes a destination fail for these events until it is healed.

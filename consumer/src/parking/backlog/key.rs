@@ -4,24 +4,26 @@
 //! stored record has not changed. After a conflict it starts again with the stored record. Every transition is safe to
 //! cancel and to repeat.
 
+mod upkeep;
+
 use std::sync::Arc;
 use std::time::Duration;
 
 use super::record::{
-    BacklogEntry, BacklogId, BacklogState, EntryRoute, FailureHistory, KeyRecord, LeaseRecord,
-    PlacedEntry, RetryRate,
+    BacklogEntry, BacklogId, BacklogState, FailureHistory, KeyRecord, LeaseRecord, PlacedEntry,
+    RetryRate,
 };
+use super::route_check::RouteCheck;
 use super::store::{BacklogStore, BacklogWrite, KeyChange, after_position};
 use super::writer::BatchWriter;
 use crate::clock::{milliseconds, wall_ms};
 use crate::guard;
 use crate::parking::{FailureRecord, NEXT_PLACE, ParkingError, lease_duration};
 
+const LOG_TARGET: &str = "hookgate_consumer::work";
+
 /// The number of interrupted attempts after which a key is parked.
 pub(crate) const MAX_INTERRUPTIONS: u32 = 5;
-
-/// The maximum length of [`KeyRecord::earlier_routes`], which bounds the size of a record.
-const MAX_EARLIER_ROUTES: usize = 15;
 
 /// The maximum number of entries that one write removes. A DynamoDB transaction has at most 100 items, and an entry at
 /// most four.
@@ -52,6 +54,24 @@ pub(crate) struct NewEntry {
     /// before all others.
     pub is_guarded: bool,
     pub reason: AddReason,
+    pub check: RouteCheck,
+}
+
+/// The reasons for which a destination is no longer owed an event.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum RemovalReason {
+    /// The destination has accepted all items that its transform made of the event.
+    Delivered,
+    /// The destination's own filters exclude the event.
+    Filtered,
+    /// The event is in the backlogs of the destinations that replace this one.
+    HandedOver,
+    /// A held event is in the backlogs of its destinations.
+    Routed,
+    /// The routes give no destination to a held event, or to one that an operator retries.
+    DroppedByRoutes,
+    DroppedByOperator,
+    TenantDeleted,
 }
 
 /// The result of an attempt, or of a wait, that did not remove the entry.
@@ -63,6 +83,8 @@ pub(crate) enum Release {
     Later(Duration, Option<FailureHistory>),
     /// The entry has failed for good.
     Parked(FailureRecord),
+    /// The key is parked until the routes, or its other records, let it continue.
+    Suspended(FailureRecord),
 }
 
 /// The result of a request for the lease.
@@ -100,7 +122,7 @@ impl KeyBacklog {
         }
     }
 
-    fn store(&self) -> &dyn BacklogStore {
+    pub fn store(&self) -> &dyn BacklogStore {
         &*self.writer.store
     }
 
@@ -111,6 +133,15 @@ impl KeyBacklog {
     /// Returns the record as it was last read or written.
     pub fn record(&self) -> Option<&KeyRecord> {
         self.record.as_ref()
+    }
+
+    /// Returns a copy of the record, from which a transition starts.
+    fn corrected(&self) -> Option<KeyRecord> {
+        let mut record = self.record.clone()?;
+        let now = wall_ms();
+        record.correct_times(now);
+        record.written_at = now;
+        Some(record)
     }
 
     pub fn state(&self) -> Option<BacklogState> {
@@ -146,6 +177,13 @@ impl KeyBacklog {
     pub async fn refresh(&mut self) -> Result<(), ParkingError> {
         self.record = self.store().record(&self.id).await?;
         Ok(())
+    }
+
+    /// Like [`Self::refresh`], and returns the key's records at all destinations.
+    pub async fn refresh_all(&mut self) -> Result<Vec<KeyRecord>, ParkingError> {
+        let records = self.store().records(&self.id.key).await?;
+        self.record = records.iter().find(|record| record.id == self.id).cloned();
+        Ok(records)
     }
 
     /// Returns the entry at `position` or, if there is none, the next one.
@@ -224,12 +262,13 @@ impl KeyBacklog {
         }
     }
 
-    /// Returns the position for an event, skipping positions occupied by other events, and the event's entry if it is
+    /// Returns the position for an event, skipping positions occupied by other events, and whether the event is
     /// already stored there.
-    async fn place(&self, new: &NewEntry) -> Result<(String, Option<BacklogEntry>), ParkingError> {
+    async fn place(&self, new: &NewEntry) -> Result<(String, bool), ParkingError> {
         let mut position = new.position.clone();
         // A replayed event can carry the provider's sequence, which must not overtake entries in the order of the queue.
         if let Some(record) = self.record.as_ref().filter(|_| !new.is_guarded)
+            && new.entry.moved_from.is_none()
             && position.starts_with(guard::PLACE_PREFIX)
         {
             let queued = record.last.split(guard::PLACE_PREFIX).next();
@@ -243,22 +282,13 @@ impl KeyBacklog {
             match self.entry_from(&position).await? {
                 Some(other) if other.position != position => break,
                 Some(other) if other.entry.event.effect == new.entry.event.effect => {
-                    return Ok((position, Some(other.entry)));
+                    return Ok((position, true));
                 }
                 Some(_) => position.push(NEXT_PLACE),
                 None => break,
             }
         }
-        Ok((position, None))
-    }
-
-    /// Returns whether an event is already stored, and the key has a lease that has not been released.
-    pub async fn is_stored_under_lease(&self, new: &NewEntry) -> Result<bool, ParkingError> {
-        let has_lease = self
-            .record
-            .as_ref()
-            .is_some_and(|record| record.lease.is_some());
-        Ok(has_lease && self.place(new).await?.1.is_some())
+        Ok((position, false))
     }
 
     /// Adds an event unless it is already stored, and sets its progress record to `done` in the same write.
@@ -267,58 +297,60 @@ impl KeyBacklog {
         new: &mut NewEntry,
         done: Option<&[String]>,
     ) -> Result<(), ParkingError> {
+        let effect = new.entry.event.effect.clone();
+        self.add_with_progress(new, done.map(|done| (&*effect, done)))
+            .await
+    }
+
+    /// Like [`Self::add`], with the key of the progress record.
+    pub async fn add_with_progress(
+        &mut self,
+        new: &mut NewEntry,
+        progress: Option<(&str, &[String])>,
+    ) -> Result<(), ParkingError> {
         loop {
-            let change = match self.place(new).await? {
-                (_, Some(stored)) => self.change(self.merged(&stored.route, &new.entry.route)),
-                (position, None) => {
-                    let bytes = new.entry.encode()?;
-                    let after = self.with_entry(new, &position, bytes.len());
-                    KeyChange {
-                        add: Some((position, bytes)),
-                        ..self.change(Some(after))
-                    }
-                }
-            };
-            let progress = done.map(|done| (new.entry.event.effect.clone(), done.to_vec()));
+            let change = self.addition(new).await?;
+            let progress = progress.map(|(key, done)| (key.to_owned(), done.to_vec()));
             if self.apply(change, progress).await? {
                 return Ok(());
             }
         }
     }
 
-    /// Returns the record after an event has been added again. The stored entry may rely only on the destinations on which
-    /// the new one relies too.
-    fn merged(&self, stored: &EntryRoute, new: &EntryRoute) -> Option<KeyRecord> {
-        let mut record = self.record.clone()?;
-        for name in stored
-            .others
-            .iter()
-            .filter(|name| !new.others.contains(name))
-        {
-            record.add_departure(name, &stored.kind);
+    /// Adds an event that another backlog is about to remove. Returns false if the event is already stored under a lease,
+    /// whose holder may be about to remove this copy in reliance on that one.
+    pub async fn accept_handover(&mut self, new: &mut NewEntry) -> Result<bool, ParkingError> {
+        loop {
+            let mut change = self.addition(new).await?;
+            if let Some(record) = change.after.as_mut().filter(|_| change.add.is_none()) {
+                if self.is_leased_elsewhere(wall_ms()) {
+                    return Ok(false);
+                }
+                // The holder of an expired lease may still be running. This makes its removal fail.
+                record.lease = None;
+            }
+            if self.apply(change, None).await? {
+                return Ok(true);
+            }
         }
-        Some(record)
     }
 
-    /// Records that events of the type `kind` have departed from `destinations`. Returns false if the record as it was last
-    /// read already says so.
-    pub async fn add_departures(
-        &mut self,
-        destinations: &[&str],
-        kind: &str,
-    ) -> Result<bool, ParkingError> {
-        let mut is_news = false;
-        while let Some(mut record) = self.record.clone() {
-            let added = destinations
-                .iter()
-                .filter(|name| record.add_departure(name, kind));
-            if added.count() == 0 {
-                break;
-            }
-            is_news = true;
-            self.apply(self.change(Some(record)), None).await?;
+    /// Returns the change that adds an event. It has no entry if the event is already stored.
+    async fn addition(&self, new: &mut NewEntry) -> Result<KeyChange, ParkingError> {
+        let (position, is_stored) = self.place(new).await?;
+        let bytes = (!is_stored).then(|| new.entry.encode()).transpose()?;
+        let mut after = match &bytes {
+            Some(bytes) => Some(self.with_entry(new, &position, bytes.len())),
+            None => self.corrected(),
+        };
+        if let Some(record) = &mut after {
+            let is_last = self.record().is_none_or(|before| position > before.last);
+            record.check.merge(&new.check, is_last);
         }
-        Ok(is_news)
+        Ok(KeyChange {
+            add: bytes.map(|bytes| (position, bytes)),
+            ..self.change(after)
+        })
     }
 
     /// Returns whether `new` is the missing predecessor of a parked key, so that adding it starts a retry.
@@ -332,27 +364,28 @@ impl KeyBacklog {
 
     fn with_entry(&self, new: &NewEntry, position: &str, size: usize) -> KeyRecord {
         let (now, is_new) = (wall_ms(), self.record.is_none());
-        let mut record = self.record.clone().unwrap_or_else(|| KeyRecord {
+        let mut record = self.corrected().unwrap_or_else(|| KeyRecord {
             id: self.id.clone(),
             due: now,
+            check: new.check.clone(),
+            written_at: now,
             ..KeyRecord::default()
         });
         let is_first = is_new || *position < *record.first;
         if is_first {
             (record.first, record.oldest, record.interrupted) =
-                (position.to_owned(), new.entry.added_at, 0);
+                (position.to_owned(), new.entry.added_at.min(now), 0);
         }
         record.events += 1;
         record.last = record.last.max(position.to_owned());
         record.largest = record.largest.max(size);
-        let previous = std::mem::replace(&mut record.route, new.entry.route.without_filters());
-        let routes = &mut record.earlier_routes;
+        let previous = std::mem::replace(&mut record.route, new.entry.route.summary());
         if !is_new
             && previous != record.route
-            && routes.len() < MAX_EARLIER_ROUTES
-            && !routes.contains(&previous)
+            && record.lists_all_routes()
+            && !record.earlier_routes.contains(&previous)
         {
-            routes.push(previous);
+            record.earlier_routes.push(previous);
         }
         match &new.reason {
             AddReason::Failed(failed) => {
@@ -390,7 +423,7 @@ impl KeyBacklog {
         position: &str,
         state: BacklogState,
     ) -> Result<LeaseResult, ParkingError> {
-        while let Some(mut record) = self.record.clone() {
+        while let Some(mut record) = self.corrected() {
             let (now, is_renewal) = (wall_ms(), self.is_leased());
             let is_next = record.first == position && record.state == state;
             let is_due = !record.is_waiting() || record.due <= now;
@@ -425,7 +458,7 @@ impl KeyBacklog {
 
     /// Records the result for the entry at `position`, and releases the lease. Does nothing without the lease.
     pub async fn release(&mut self, position: &str, result: &Release) -> Result<(), ParkingError> {
-        while let Some(mut record) = self.record.clone().filter(|_| self.is_leased()) {
+        while let Some(mut record) = self.corrected().filter(|_| self.is_leased()) {
             let (now, is_first) = (wall_ms(), record.first == position);
             (record.lease, record.due) = (None, now);
             match result {
@@ -436,10 +469,13 @@ impl KeyBacklog {
                         record.interrupted = 0;
                     }
                 }
-                Release::Parked(failed) if is_first => {
+                Release::Parked(failed) | Release::Suspended(failed) if is_first => {
                     record.failure = Some((position.to_owned(), failed.clone().into()));
                     record.interrupted = 0;
                     set_state(&mut record, BacklogState::Parked, RetryRate::default(), now);
+                    if matches!(result, Release::Suspended(_)) {
+                        record.check.checked_at = now;
+                    }
                 }
                 _ => {}
             }
@@ -448,19 +484,18 @@ impl KeyBacklog {
         Ok(())
     }
 
-    /// Removes an entry. Without the lease, does so only if it `is_delivered`. With `continues_in`, keeps the lease if
-    /// the key is still in that state, and returns the next entry. Otherwise releases the lease.
-    pub async fn finish(
+    /// Removes an entry. Without the lease, does so only if it was delivered. With `continues_in`, keeps the lease if the key
+    /// is still in that state, and returns the new first entry if there is one. Otherwise releases the lease.
+    pub async fn remove(
         &mut self,
         entry: &PlacedEntry,
-        is_delivered: bool,
+        reason: RemovalReason,
         continues_in: Option<BacklogState>,
     ) -> Result<Option<PlacedEntry>, ParkingError> {
         let (position, size) = (&*entry.position, entry.size);
         while let Some(mut record) = self
-            .record
-            .clone()
-            .filter(|_| is_delivered || self.is_leased())
+            .corrected()
+            .filter(|_| reason == RemovalReason::Delivered || self.is_leased())
         {
             let (now, is_first) = (wall_ms(), record.first == position);
             let is_stored = is_first
@@ -469,13 +504,13 @@ impl KeyBacklog {
                     .await?
                     .is_some_and(|found| found.position == position);
             let removed = Vec::from_iter(is_stored.then(|| (position.to_owned(), size)));
-            let continues = self.is_leased() && is_first && continues_in == Some(record.state);
+            let continues = self.is_leased() && is_stored && continues_in == Some(record.state);
             if continues {
                 self.grant_lease(&mut record, now);
             } else if self.is_leased() {
                 (record.lease, record.due) = (None, now);
             }
-            if let Some(next) = self.remove_from(record, removed).await? {
+            if let Some(next) = self.remove_from(record, removed, reason).await? {
                 return Ok(next.filter(|_| continues));
             }
         }
@@ -483,11 +518,12 @@ impl KeyBacklog {
     }
 
     /// Removes stored entries and writes `record` with its new count. Returns `None` after a conflict, and otherwise the
-    /// new first entry if the first one has changed.
+    /// new first entry if the first one has changed. No other function removes entries.
     async fn remove_from(
         &mut self,
         mut record: KeyRecord,
         remove: Vec<(String, usize)>,
+        reason: RemovalReason,
     ) -> Result<Option<Option<PlacedEntry>>, ParkingError> {
         let is_removed = |position: &str| remove.iter().any(|(removed, _)| removed == position);
         let mut next = None;
@@ -505,10 +541,11 @@ impl KeyBacklog {
                     false => Ok(None),
                 };
             };
-            (record.oldest, record.interrupted) = (found.entry.added_at, 0);
+            (record.oldest, record.interrupted) = (found.entry.added_at.min(record.written_at), 0);
             record.first.clone_from(&found.position);
             next = Some(found);
         }
+        tracing::trace!(target: LOG_TARGET, id = ?self.id, ?remove, ?reason, "removing entries");
         let change = KeyChange {
             remove,
             ..self.change((record.events > 0).then_some(record))
@@ -523,8 +560,9 @@ impl KeyBacklog {
         mut positions: &[String],
         state: BacklogState,
         rate: RetryRate,
+        retried_at: Option<u64>,
     ) -> Result<(), ParkingError> {
-        while let Some(mut record) = self.record.clone().filter(|record| !record.is_waiting()) {
+        while let Some(mut record) = self.corrected().filter(|record| !record.is_waiting()) {
             let (mut remove, mut bytes, mut examined) = (Vec::new(), 0, 0);
             while examined < positions.len()
                 && remove.len() < MAX_REMOVED
@@ -549,7 +587,12 @@ impl KeyBacklog {
                 rate,
                 wall_ms(),
             );
-            if self.remove_from(record, remove).await?.is_some() {
+            record.retried_at = retried_at;
+            if self
+                .remove_from(record, remove, RemovalReason::DroppedByOperator)
+                .await?
+                .is_some()
+            {
                 positions = &positions[examined..];
                 if is_last {
                     break;
@@ -565,6 +608,7 @@ fn set_state(record: &mut KeyRecord, state: BacklogState, rate: RetryRate, now: 
         record.parked_at = now;
     }
     (record.state, record.rate) = (state, rate);
+    record.retried_at = None;
 }
 
 fn interrupted(record: &KeyRecord, now: u64) -> FailureRecord {

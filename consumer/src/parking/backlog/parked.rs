@@ -7,7 +7,8 @@ use std::sync::Arc;
 use super::Backlog;
 use super::record::{BacklogId, BacklogState, KeyRecord, PlacedEntry, RetryRate};
 use super::store::{BacklogStore, after_position};
-use crate::parking::change::Change;
+use crate::clock::wall_ms;
+use crate::parking::change::{Change, CommandKind};
 use crate::parking::{KEYS_PAGE, Key, KeyState, ParkedEvent, ParkingError};
 
 /// Selects among the events of a parked key.
@@ -294,6 +295,8 @@ pub(crate) async fn change(
         steps_by_key.entry(&step.group).or_default().push(step);
     }
     let backlog = &backlog;
+    let retried_at =
+        matches!(change.audit.what, CommandKind::Retry | CommandKind::Replay).then(wall_ms);
     let keys = steps_by_key.into_iter().map(|(group, steps)| async move {
         let records = backlog.store.records(group).await?;
         for record in records.into_iter().filter(|record| scope.includes(record)) {
@@ -305,7 +308,8 @@ pub(crate) async fn change(
                 };
                 let mut positions = step.remove.clone();
                 positions.dedup();
-                key.change_parked(&positions, state, rate).await?;
+                key.change_parked(&positions, state, rate, retried_at)
+                    .await?;
             }
         }
         Ok(())

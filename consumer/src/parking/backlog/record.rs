@@ -1,12 +1,30 @@
 //! The stored records of a backlog. Times are in milliseconds since the Unix epoch.
 
+use hookgate_history::held_backlog;
+use hookgate_message::Received;
 use serde::{Deserialize, Serialize};
 
+use super::route_check::RouteCheck;
+use crate::clock::milliseconds;
 use crate::event::Event;
-use crate::parking::{FailureRecord, ParkingError};
+use crate::parking::{FailureRecord, ParkingError, lease_duration};
 
-/// The number of departures from which a new one covers all event types, which bounds the size of a record.
-const MAX_DEPARTURES: usize = 32;
+/// The maximum length of [`KeyRecord::earlier_routes`], which bounds the size of a record.
+const MAX_EARLIER_ROUTES: usize = 15;
+
+/// The difference between the clocks of two workers, in milliseconds, that does not count as a step.
+pub(crate) const MAX_CLOCK_SKEW: u64 = 5000;
+
+/// The start of the error of a key whose destination has no route.
+pub(crate) const WITHOUT_ROUTE: &str = "no route sends this source's events to";
+
+/// The start of the error of a key that waits for entries which are parked at another destination.
+pub(crate) const BEHIND_PARKED: &str = "this event has to wait for the key's parked events at";
+
+/// Returns whether an error is that of a suspended key. The text marks it, because earlier releases would erase a field.
+pub(crate) fn is_suspension(error: &str) -> bool {
+    error.starts_with(WITHOUT_ROUTE) || error.starts_with(BEHIND_PARKED)
+}
 
 /// Identifies the backlog of one ordering key at one destination.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -97,8 +115,10 @@ pub(crate) struct EntryRoute {
     pub kind: String,
     /// The other destinations, each of which has received the event or has an entry of its own.
     pub others: Vec<String>,
-    /// Whether the event has passed the destination's filters, which then do not run again. It is false if they had yet to run,
-    /// if the entry waits here on behalf of other destinations, and in the entries of earlier releases.
+    /// All destinations whose routes matched, whatever their filters said, sorted. `None` in the entries of earlier releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub matched: Option<Vec<String>>,
+    /// Whether the event has passed the destination's filters, which then do not run again.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_passed: bool,
     /// The digest of the destination's filters, if they had yet to run when the entry was added.
@@ -107,21 +127,41 @@ pub(crate) struct EntryRoute {
     /// With `pending_filters`, the digest of the event's other destinations and their filters.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub other_filters: Option<u64>,
+    /// With `pending_filters`, a digest of each undecided destination and its filters.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub undecided: Vec<u64>,
 }
 
 impl EntryRoute {
-    /// Returns the route as a key's record keeps it. The record has room for few routes, and does not need the filters.
-    pub fn without_filters(&self) -> Self {
+    pub fn of(event: &Received<'_>) -> Self {
         Self {
-            has_passed: false,
-            pending_filters: None,
-            other_filters: None,
-            ..self.clone()
+            tenant: event.tenant.to_owned(),
+            source: event.source.to_owned(),
+            kind: event.kind.to_owned(),
+            ..Self::default()
         }
+    }
+
+    /// Returns the route as a key's record keeps it. The record has room for few routes, and does not need the details.
+    pub fn summary(&self) -> Self {
+        Self {
+            tenant: self.tenant.clone(),
+            source: self.source.clone(),
+            kind: self.kind.clone(),
+            others: self.others.clone(),
+            ..Self::default()
+        }
+    }
+
+    /// Returns whether the entry may be the only copy for all destinations that `others` lacks. Releases up to 0.3.0 store
+    /// a new event like that, behind a backlog that is moving.
+    pub fn may_stand_for_others(&self) -> bool {
+        self.matched.is_none() && !self.has_passed && self.pending_filters.is_none()
     }
 }
 
 /// States that a change of the routes has kept events from a destination, although their [`EntryRoute::others`] name it.
+/// Only releases up to 0.3.0 add departures.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Departure {
     pub destination: String,
@@ -160,6 +200,14 @@ pub(crate) struct KeyRecord {
     pub earlier_routes: Vec<EntryRoute>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub departures: Vec<Departure>,
+    #[serde(default)]
+    pub check: RouteCheck,
+    /// When an operator asked for a retry with the current routes. Other causes of a retry, such as `skip`, do not set it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retried_at: Option<u64>,
+    /// The time of the latest write, or 0 if an earlier release has made it.
+    #[serde(default)]
+    pub written_at: u64,
     /// Set instead of entries in the record of an incident; see `notify::store`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub incident: Option<Box<str>>,
@@ -168,6 +216,25 @@ pub(crate) struct KeyRecord {
 impl KeyRecord {
     pub fn is_waiting(&self) -> bool {
         self.state == BacklogState::Waiting
+    }
+
+    /// Returns whether the key is parked because of a change of the routes, and continues by itself.
+    pub fn is_suspended(&self) -> bool {
+        self.state == BacklogState::Parked
+            && (self.failure.as_ref()).is_some_and(|(_, history)| {
+                history.latest.attempts == 0 && is_suspension(&history.latest.error)
+            })
+    }
+
+    /// Returns whether the entries have yet to be routed, because their tenant was paused or unknown.
+    pub fn is_held(&self) -> bool {
+        self.id.destination.ends_with(')')
+            && self.id.destination == held_backlog(&self.route.tenant)
+    }
+
+    /// Returns false if [`Self::routes`] may lack the route of an entry.
+    pub fn lists_all_routes(&self) -> bool {
+        self.earlier_routes.len() < MAX_EARLIER_ROUTES
     }
 
     /// Returns the failures of the entry at `position`.
@@ -182,7 +249,7 @@ impl KeyRecord {
     }
 
     /// Returns the destinations that events of the type `kind` have departed from.
-    pub fn departed_from<'a>(&'a self, kind: &'a str) -> impl Iterator<Item = &'a str> {
+    fn departed_from<'a>(&'a self, kind: &'a str) -> impl Iterator<Item = &'a str> {
         self.departures
             .iter()
             .filter(move |departure| departure.kind.as_ref().is_none_or(|own| own == kind))
@@ -197,17 +264,33 @@ impl KeyRecord {
             .collect()
     }
 
-    /// Records a departure. Returns whether the record has changed.
-    pub fn add_departure(&mut self, destination: &str, kind: &str) -> bool {
-        let is_new = destination != self.id.destination
-            && !self.departed_from(kind).any(|name| name == destination);
-        if is_new {
-            self.departures.push(Departure {
-                destination: destination.to_owned(),
-                kind: (self.departures.len() < MAX_DEPARTURES).then(|| kind.to_owned()),
-            });
+    /// Moves the times back if the record was written in the future, which means that a clock has been set back.
+    pub(super) fn correct_times(&mut self, now: u64) {
+        let lease_length = milliseconds(lease_duration());
+        let written_at = if self.written_at == 0 {
+            let failed_at = self
+                .failure
+                .as_ref()
+                .map(|(_, history)| history.latest.last_at);
+            let leased_at = self
+                .lease
+                .map(|lease| lease.until.saturating_sub(lease_length));
+            failed_at
+                .max(leased_at)
+                .unwrap_or_default()
+                .max(self.oldest)
+        } else {
+            self.written_at
+        };
+        if written_at > now + MAX_CLOCK_SKEW {
+            self.due = now + self.due.saturating_sub(written_at);
+            self.oldest = self.oldest.saturating_sub(written_at - now);
+            self.parked_at = self.parked_at.min(now);
+            self.retried_at = None;
+            if let Some(lease) = &mut self.lease {
+                lease.until = lease.until.min(now + lease_length);
+            }
         }
-        is_new
     }
 }
 

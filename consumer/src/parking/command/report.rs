@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::parking::items::ItemPosition;
+use crate::item::ItemPosition;
 use crate::parking::{Key, KeyState, ParkedEvent};
 
 /// The keys that a command selected, in their state before the command ran.

@@ -4,10 +4,11 @@ use hookgate_history::StepKind;
 use serde::{Deserialize, Serialize};
 
 use super::removals::{RelatedStores, Removals, removal_reason};
-use super::{Change, Command, CommandKind, Report, Row, SkippedPart};
+use super::{Change, Command, Report, Row, SkippedPart};
 use crate::event::Event;
+use crate::item::ItemPosition;
 use crate::parking::backlog::parked::ParkedScope;
-use crate::parking::items::{ItemPosition, finished_digest, progress_key, skipped_key};
+use crate::parking::items::{finished_digest, progress_key, skipped_key};
 use crate::parking::view::ParkedView;
 use crate::parking::{KeyState, ParkedEvent, Parking, ParkingError};
 
@@ -167,7 +168,6 @@ pub(super) async fn apply(
     let mut skip = Change::new(command, now);
     // DynamoDB sorts audit records by their time.
     let mut retry = Change::new(command, now + 1);
-    retry.audit.what = CommandKind::Retry;
     for plan in plans {
         skip.audit.keys.push(plan.key.clone());
         skip.audit.removed.extend(plan.items.iter().map(|item| {

@@ -3,18 +3,19 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use super::*;
-use crate::clock::wall_ms;
+use crate::clock::{set_wall_ms, wall_ms};
 use crate::parking::backlog::Backlog;
 use crate::parking::backlog::key::{
-    AddReason, KeyBacklog, LeaseResult, MAX_INTERRUPTIONS, NewEntry, Release,
+    AddReason, KeyBacklog, LeaseResult, MAX_INTERRUPTIONS, NewEntry, Release, RemovalReason,
 };
 use crate::parking::backlog::record::{BacklogEntry, BacklogId, BacklogState, EntryRoute};
+use crate::parking::backlog::route_check::RouteCheck;
 use crate::parking::backlog::settings::BacklogSettings;
 
 everywhere! {
     entries_keep_their_order_and_the_record_ends_with_the_last
     a_stale_record_neither_loses_nor_repeats_an_entry
-    an_event_that_is_added_twice_relies_on_the_destinations_that_both_name
+    an_entry_that_is_handed_back_is_not_removed
     one_task_at_a_time_has_the_lease
     keys_are_found_by_due_time_and_counted_by_tenant
     a_parked_key_is_one_entry_for_all_of_its_destinations
@@ -49,6 +50,7 @@ fn entry(key: &str, n: u64, reason: AddReason) -> NewEntry {
             failed: None,
         },
         is_guarded: false,
+        check: RouteCheck::default(),
         reason,
     }
 }
@@ -81,7 +83,9 @@ async fn deliver_first(key: &mut KeyBacklog) -> Option<String> {
             .unwrap(),
         LeaseResult::Granted
     );
-    key.finish(&first, true, None).await.unwrap();
+    key.remove(&first, RemovalReason::Delivered, None)
+        .await
+        .unwrap();
     Some(first.entry.event.id().to_owned())
 }
 
@@ -154,26 +158,34 @@ async fn a_stale_record_neither_loses_nor_repeats_an_entry(parking: &impl Parkin
     let first = drainer.first().await.unwrap().unwrap();
     adder.add(&mut entry("a", 3, NOW), None).await.unwrap();
     for _ in 0..2 {
-        drainer.finish(&first, true, None).await.unwrap();
+        drainer
+            .remove(&first, RemovalReason::Delivered, None)
+            .await
+            .unwrap();
     }
     assert_eq!(totals(&one).await, ["app a 1"]);
     assert_eq!(deliver_first(&mut drainer).await.unwrap(), "a3");
     assert_eq!(deliver_first(&mut drainer).await, None);
 }
 
-async fn an_event_that_is_added_twice_relies_on_the_destinations_that_both_name(
-    parking: &impl Parking,
-) {
+async fn an_entry_that_is_handed_back_is_not_removed(parking: &impl Parking) {
     let backlog = worker(parking);
-    for others in [["b", "c"], ["c", "d"]] {
-        let mut new = entry("a", 0, NOW);
-        new.entry.route.others = others.map(str::to_owned).into();
-        add(&backlog, "app", new).await;
-    }
-    let mut key = open(&backlog, "a", "app").await;
-    let route = key.first().await.unwrap().unwrap().entry.route;
-    let record = key.record().unwrap();
-    assert_eq!((record.events, record.served(&route)), (1, vec!["c"]));
+    add(&backlog, "app", entry("a", 0, NOW)).await;
+    let mut leaving = open(&backlog, "a", "app").await;
+    let mut returning = open(&backlog, "a", "app").await;
+    let first = leaving.first().await.unwrap().unwrap();
+    assert!(leaving.lease_for_handover().await.unwrap());
+    let mut copy = entry("a", 0, NOW);
+    assert!(!returning.accept_handover(&mut copy).await.unwrap());
+
+    set_wall_ms(wall_ms() + 60_000);
+    assert!(returning.accept_handover(&mut copy).await.unwrap());
+    leaving
+        .remove(&first, RemovalReason::HandedOver, None)
+        .await
+        .unwrap();
+    assert!(!leaving.keep_lease().await.unwrap());
+    assert_eq!(totals(&backlog).await, ["app a 1"]);
 }
 
 async fn one_task_at_a_time_has_the_lease(parking: &impl Parking) {
@@ -274,7 +286,9 @@ async fn keys_are_found_by_due_time_and_counted_by_tenant(parking: &impl Parking
         LeaseResult::Denied,
         "not due"
     );
-    key.finish(&first, true, None).await.unwrap();
+    key.remove(&first, RemovalReason::Delivered, None)
+        .await
+        .unwrap();
     assert_eq!(backlog.store.oldest("app").await.unwrap(), Some(NOON + 6));
 }
 
@@ -347,7 +361,7 @@ async fn an_operator_changes_a_key_during_an_attempt(parking: &impl Parking) {
         "the attempt is still in progress"
     );
     let next = key
-        .finish(&first, true, Some(BacklogState::Retry))
+        .remove(&first, RemovalReason::Delivered, Some(BacklogState::Retry))
         .await
         .unwrap();
     assert_eq!(
@@ -467,7 +481,9 @@ async fn concurrent_writers_agree_with_a_model(parking: &impl Parking) {
                 {
                     let next = expected.borrow_mut().get_mut(&name).unwrap().pop_front();
                     assert_eq!(next.as_deref(), Some(first.entry.event.id()));
-                    key.finish(&first, true, None).await.unwrap();
+                    key.remove(&first, RemovalReason::Delivered, None)
+                        .await
+                        .unwrap();
                 }
             }
         }

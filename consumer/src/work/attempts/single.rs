@@ -162,14 +162,14 @@ impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
                     .await
             }
         };
+        if response.is_unsent {
+            return Ok(TurnResult::Done);
+        }
         report(permit, &outcome);
         if let Some(span) = span {
             span.end(&outcome);
         }
-        if outcome.is_ok() {
-            self.log_delivery(outage);
-        }
-        Ok(self.record_attempt(outcome, response, began.elapsed()))
+        Ok(self.record_attempt(outcome, response, began.elapsed(), outage))
     }
 
     fn record_attempt(
@@ -177,6 +177,7 @@ impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
         outcome: Result<(), FailedAttempt>,
         response: ResponseCapture,
         latency: Duration,
+        outage: Option<Duration>,
     ) -> TurnResult {
         let (telemetry, active, breaker) =
             (&self.work.telemetry, self.active, &self.destination.breaker);
@@ -186,9 +187,11 @@ impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
             response,
             latency,
             (breaker, active.declaration.is_owned),
+            self.is_from_queue,
         );
         let result = telemetry.attempted(self.name, &outcome);
         let Err(failed) = outcome else {
+            self.log_delivery(outage);
             active.attempted(None);
             // An attempt that was in flight beside a 410 is no recovery.
             if !(breaker.is_open() && breaker.is_paused()) {

@@ -13,25 +13,25 @@ use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::BacklogWorker;
+use super::entry::RoutedEvent;
 use super::patience::{MovableLease, Patience, PendingMessages};
-use super::reroute::predecessor;
+use super::route_rules::RouteRules;
 use crate::clock::wall_ms;
 use crate::destination::Deliver;
 use crate::event::Event;
+use crate::failpoint;
 use crate::parking::backlog::key::{AddReason, KeyBacklog, NewEntry};
-use crate::parking::backlog::record::{
-    BacklogEntry, BacklogId, BacklogState, EntryRoute, KeyRecord, PlacedEntry,
-};
+use crate::parking::backlog::record::{BacklogId, BacklogState, KeyRecord, PlacedEntry};
 use crate::parking::backlog::store::KeyLookup;
 use crate::parking::command::Change;
 use crate::parking::{FailureRecord, Parking, ParkingError};
 use crate::reshape::input::InputCache;
+use crate::routing::changes::without;
 use crate::routing::filter::FilterResult;
 use crate::routing::{ActiveDestination, Routing};
 use crate::work::attempts::{AttemptResult, Origin, Selection, Undelivered};
 use crate::work::delivery::{NO_ROUTE, done_label, unattempted};
 use crate::work::{WorkError, WorkLease, report_parked};
-use crate::{failpoint, guard};
 
 /// What happens at the destinations at which an event's key has no backlog yet.
 #[derive(Debug, Clone)]
@@ -40,7 +40,8 @@ pub(crate) enum DispatchMode {
     Attempt(Origin, PendingMessages),
     /// The event is added without an attempt.
     Add(AddReason),
-    /// The event's tenant is paused or unknown. It is added to the backlog of this name, from which it is routed later.
+    /// The event's tenant is paused or unknown, or earlier events of its key are still held. It is added to the backlog of
+    /// this name, from which it is routed later.
     Held(String),
     /// The destinations are left to the caller.
     ExistingOnly,
@@ -82,40 +83,43 @@ impl DispatchProgress {
     }
 }
 
-/// One backlog, and the destinations for which the event may be added to it.
+/// One destination of the event.
 struct Target<'a> {
     destination: &'a str,
     record: Option<&'a KeyRecord>,
-    /// Only `destination`, unless a reload has routed the backlog's entries to other destinations.
-    serves: Vec<&'a str>,
+    /// Whether earlier events of the key are in the destination's backlog, or may have yet to be handed over to it.
+    must_wait: bool,
 }
 
-/// Returns a target for each of the destinations `pending`. `selected` are all destinations of the event.
+/// Returns a target for each of the destinations `selected` that does not have the event yet.
 fn targets<'a, D: Deliver>(
     routing: &Routing<D>,
     selected: &[&'a str],
-    pending: impl Iterator<Item = &'a str>,
-    records: &'a [KeyRecord],
+    lookup: &'a KeyLookup,
 ) -> Vec<Target<'a>> {
-    let mut targets = Vec::<Target<'_>>::new();
-    for name in pending {
-        let rerouted = predecessor(routing, selected, records, name);
-        let record =
-            rerouted.or_else(|| records.iter().find(|record| record.id.destination == name));
-        let destination = record.map_or(name, |record| &record.id.destination);
-        match targets
-            .iter_mut()
-            .find(|target| target.destination == destination)
-        {
-            Some(target) => target.serves.push(name),
-            None => targets.push(Target {
-                destination,
-                record,
-                serves: vec![name],
-            }),
+    let records = &lookup.records;
+    let rules = records
+        .first()
+        .map(|record| RouteRules::new(routing, record));
+    let pending = selected
+        .iter()
+        .filter(|name| !lookup.done.iter().any(|done| done == *name));
+    let targets = pending.map(|&destination| {
+        let record = records
+            .iter()
+            .find(|record| record.id.destination == destination);
+        let is_preceded = |rules: &RouteRules<'_, D>| {
+            records
+                .iter()
+                .any(|other| rules.may_precede(other, destination))
+        };
+        Target {
+            destination,
+            record,
+            must_wait: record.is_some() || rules.as_ref().is_some_and(is_preceded),
         }
-    }
-    targets
+    });
+    targets.collect()
 }
 
 /// The dispatch of one event.
@@ -125,10 +129,7 @@ struct Dispatch<'a, D, P, H> {
     event: &'a Event,
     message: &'a Arc<(Message, InputCache)>,
     received: &'a Received<'a>,
-    selected: &'a [&'a str],
-    /// The selected destinations whose filters have yet to run.
-    undecided: &'a [&'a str],
-    records: &'a [KeyRecord],
+    routed: &'a FilterResult<'a>,
     hold: &'a H,
     /// Held while the progress record is written, because each write replaces the whole record.
     progress: Mutex<DispatchProgress>,
@@ -164,44 +165,29 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             }),
             _ => routing.filter(&received, (!event.is_large()).then_some(&message.1)),
         };
-        let Some(FilterResult {
-            selected,
-            excluded,
-            undecided,
-        }) = result
-        else {
+        let Some(routed) = result else {
             return Ok(Err(unattempted(NO_ROUTE.into())));
         };
-        if !matches!(mode, DispatchMode::ExistingOnly) {
-            self.work.telemetry.filtered(&received, &excluded);
+        let mut targets = targets(&routing, &routed.selected, lookup);
+        if matches!(mode, DispatchMode::ExistingOnly) {
+            targets.retain(|target| target.must_wait);
+        } else {
+            self.work
+                .telemetry
+                .filtered(&received, &without(&routed.excluded, &lookup.done));
         }
-        if !lookup.done.is_empty() && !matches!(mode, DispatchMode::Held(_)) {
-            let write =
-                || self.record_unreached(event.group(), received.kind, &selected, &lookup.done);
-            Box::pin(self.work.insist(event.group(), &**hold, write)).await?;
-        }
-        let pending = selected
-            .iter()
-            .copied()
-            .filter(|name| !lookup.done.iter().any(|done| done == name));
-        let mut targets = targets(&routing, &selected, pending, &lookup.records);
-        targets.retain(|target| {
-            target.record.is_some() || !matches!(mode, DispatchMode::ExistingOnly)
-        });
         let dispatch = Dispatch {
             worker: self,
             routing: &routing,
             event,
             message: &message,
             received: &received,
-            selected: &selected,
-            undecided: &undecided,
-            records: &lookup.records,
+            routed: &routed,
             hold,
             progress: Mutex::new(DispatchProgress {
                 done: lookup.done.clone(),
                 remaining: targets.len(),
-                is_filtered: !excluded.is_empty(),
+                is_filtered: !routed.excluded.is_empty(),
                 ..DispatchProgress::default()
             }),
         };
@@ -223,47 +209,6 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             Some(BacklogState::Parked) | None => {}
         }
     }
-
-    /// Prepares the entry of an event for a destination. `others` are the event's other destinations.
-    pub(crate) fn new_entry(
-        &self,
-        (event, received): (&Event, &Received<'_>),
-        destination: &str,
-        others: Vec<String>,
-        reason: AddReason,
-    ) -> NewEntry {
-        let routing = self.work.routing.load();
-        let guards = routing
-            .get(destination)
-            .is_some_and(|to| to.destination.call.guards_sequence());
-        let guarded = guards
-            .then(|| guard::sequence(received).ok())
-            .flatten()
-            .map(guard::place);
-        let route = EntryRoute {
-            tenant: received.tenant.to_owned(),
-            source: received.source.to_owned(),
-            kind: received.kind.to_owned(),
-            others,
-            ..EntryRoute::default()
-        };
-        let failed = match &reason {
-            AddReason::Failed(failed) => Some(failed.clone()),
-            AddReason::Waiting(..) | AddReason::InAttempt | AddReason::Retry(..) => None,
-        };
-        NewEntry {
-            is_guarded: guarded.is_some(),
-            position: guarded.unwrap_or_else(|| event.sequence.clone()),
-            entry: BacklogEntry {
-                event: event.clone(),
-                added_at: wall_ms(),
-                route,
-                moved_from: None,
-                failed,
-            },
-            reason,
-        }
-    }
 }
 
 impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, Arc<H>> {
@@ -271,7 +216,7 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
         let active = self
             .routing
             .get(target.destination)
-            .filter(|_| target.record.is_none());
+            .filter(|_| !target.must_wait);
         let reason = match (mode, active) {
             (DispatchMode::Attempt(origin, pending), Some(active))
                 if !active.load.is_slow() && !active.destination.breaker.is_open() =>
@@ -340,8 +285,8 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
             Err(Undelivered::Deferred(delay, history)) => {
                 Ok(Some(AddReason::Waiting(delay, history)))
             }
-            // The entry is routed again when it is due.
-            Err(Undelivered::Deselected | Undelivered::Filtered) => {
+            // The entry's turn applies the current routes and filters.
+            Err(Undelivered::RoutesChanged | Undelivered::Filtered) => {
                 Ok(Some(AddReason::Waiting(Duration::ZERO, None)))
             }
         }
@@ -355,7 +300,7 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
         lease: Arc<MovableLease<H>>,
     ) -> BoxFuture<'static, AttemptResult> {
         let (work, message) = (Arc::clone(&self.worker.work), Arc::clone(self.message));
-        let has_passed = !self.undecided.contains(&name);
+        let has_passed = !self.routed.undecided.contains(&name);
         let (name, version) = (name.to_owned(), self.routing.version);
         Box::pin(async move {
             let received = Received::read_unresolved(&message.0);
@@ -406,6 +351,10 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
     async fn delivered(&self, name: &str) -> Result<(), WorkError> {
         failpoint::here(failpoint::AFTER_EFFECT);
         self.worker.runtime.load.count_delivery();
+        // Once a progress record names the destination, no redelivery would record this step again.
+        if self.routed.selected.len() > 1 {
+            self.worker.work.telemetry.history.flush().await;
+        }
         let mut progress = self.progress.lock().await;
         progress.done.push(name.to_owned());
         progress.remaining -= 1;
@@ -421,27 +370,6 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
         Ok(())
     }
 
-    fn entry_for(&self, event: &Event, target: &Target<'_>, reason: AddReason) -> NewEntry {
-        // A destination whose copy waits in another backlog is left out, because that copy may never reach it.
-        let others = self.selected.iter().filter(|name| {
-            !target.serves.contains(name)
-                && predecessor(self.routing, self.selected, self.records, name).is_none()
-        });
-        let others = others.map(|name| (*name).to_owned()).collect();
-        let mut new =
-            self.worker
-                .new_entry((event, self.received), target.destination, others, reason);
-        self.routing.note_undecided(
-            &mut new.entry.route,
-            self.received,
-            target.destination,
-            self.undecided,
-        );
-        // The routes may select this destination again, and the event has not passed its filters.
-        new.entry.route.has_passed &= self.selected.contains(&target.destination);
-        new
-    }
-
     /// Adds the event to the target's backlog.
     async fn add(
         &self,
@@ -450,10 +378,15 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
     ) -> Result<(KeyBacklog, NewEntry), WorkError> {
         let BacklogWorker { work, runtime } = self.worker;
         let event = work.keep_held(self.event, &**self.hold).await?;
-        let mut new = self.entry_for(&event, target, reason);
+        let routed = RoutedEvent {
+            routing: self.routing,
+            received: self.received,
+            routed: self.routed,
+        };
+        let mut new = routed.entry(&event, target.destination, reason);
         let id = BacklogId::new(self.event.group(), target.destination);
         let mut key = runtime.backlog.key(id, target.record.cloned());
-        self.check_enabled(&key)?;
+        self.check_enabled(target)?;
         let was_parked = key.state() == Some(BacklogState::Parked);
         let is_parking = was_parked || matches!(new.reason, AddReason::Failed(_));
         failpoint::here(if is_parking {
@@ -470,12 +403,12 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
 
         let mut progress = self.progress.lock().await;
         let mut done = progress.done.clone();
-        done.extend(target.serves.iter().map(|name| (*name).to_owned()));
+        done.push(target.destination.to_owned());
         let mut result = key.add(&mut new, Some(&done)).await;
         while let Err(error) = result {
             work.parking_failed(self.event.group(), &**self.hold, error)
                 .await?;
-            self.check_enabled(&key)?;
+            self.check_enabled(target)?;
             result = self.add_again(&mut key, &mut new, &done).await;
         }
         work.parking_succeeded();
@@ -513,8 +446,8 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
 
     /// Fails if the key has no backlog yet, and `migrate --revert` has turned the backlog off since the event's dispatch
     /// began. The event then stays in the queue.
-    fn check_enabled(&self, key: &KeyBacklog) -> Result<(), WorkError> {
-        match key.record().is_some() || self.worker.runtime.backlog.is_enabled() {
+    fn check_enabled(&self, target: &Target<'_>) -> Result<(), WorkError> {
+        match target.must_wait || self.worker.runtime.backlog.is_enabled() {
             true => Ok(()),
             false => Err(WorkError::Stopping),
         }

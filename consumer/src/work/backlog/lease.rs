@@ -147,6 +147,7 @@ mod tests {
     use crate::parking::backlog::Backlog;
     use crate::parking::backlog::key::{AddReason, NewEntry};
     use crate::parking::backlog::record::{BacklogEntry, BacklogId, EntryRoute};
+    use crate::parking::backlog::route_check::RouteCheck;
     use crate::parking::file::FileParking;
 
     #[tokio::test(start_paused = true)]
@@ -173,6 +174,7 @@ mod tests {
                 failed: None,
             },
             is_guarded: false,
+            check: RouteCheck::default(),
             reason: AddReason::InAttempt,
         };
         key.add(&mut new, None).await.unwrap();

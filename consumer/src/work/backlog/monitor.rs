@@ -44,6 +44,12 @@ impl BacklogRuntime {
 impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
     /// Polls the store until the future is dropped.
     pub(crate) async fn monitor(&self) {
+        // A handover has to release its lease at shutdown, so it must outlive this future.
+        let worker = self.clone();
+        self.runtime.spawn(async move {
+            let sweeps = Box::pin(worker.sweep_until_stopped());
+            worker.runtime.cut.run_until_cancelled(sweeps).await;
+        });
         let clean = async {
             loop {
                 sleep(SLOW_POLL).await;

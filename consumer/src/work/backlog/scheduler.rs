@@ -215,7 +215,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
     async fn schedule(&self, name: &str, drain: &Arc<DestinationDrain>) {
         let started = Instant::now();
         while self.runtime.backlog.store.is_shared()
-            && !self.work.knows(name)
+            && !self.work.routing.load().knows(name)
             && started.elapsed() < UNKNOWN_GRACE
         {
             sleep(REST).await;

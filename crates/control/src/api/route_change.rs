@@ -13,7 +13,7 @@ use crate::operations::call::{Call, Outcome};
 use crate::problem::{ApiResult, Finding};
 
 /// How long a change waits for the parking store. After that, the warning has no numbers.
-const COUNT_TIMEOUT: Duration = Duration::from_millis(500);
+const COUNT_TIMEOUT: Duration = Duration::from_secs(2);
 
 const HINT: &str = "the events continue by themselves when a route sends their source to that destination again. \
     You can also retry the parked keys, which sends the events to destinations that were added since, or drop the keys";

@@ -169,6 +169,7 @@ async fn thin_pings<B: Backend>(mut rig: TestGateway<B>) {
 on_both!(a_thin_ping_is_always_another_event, thin_pings);
 
 async fn blank_deliveries<B: Backend>(mut rig: TestGateway<B>) {
+    rig.policy.no_event_id = NoEventId::Hash;
     for body in ["", "", " \r\n", " \r\n"] {
         assert!(is_new(&rig.nameless(body).await));
     }

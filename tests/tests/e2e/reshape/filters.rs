@@ -102,7 +102,7 @@ async fn a_failing_filter_parks_only_its_destination_until_it_is_fixed() {
 }
 
 #[tokio::test]
-async fn a_waiting_event_can_be_rerouted_to_a_destination_that_filtered_it() {
+async fn a_retry_moves_a_waiting_event_to_a_destination_that_filtered_it() {
     let down = MockServer::with_status(503).await.unwrap();
     let old = served_by(&down, &routed("old", "", ""));
     let new = routed("new", "", "when = 'body.urgent'");
@@ -124,6 +124,8 @@ async fn a_waiting_event_can_be_rerouted_to_a_destination_that_filtered_it() {
         "to = ['new']\n[[routes]]\nsource = 'github'\nto = ['old']",
     );
     reload(&gateway).await;
+    parked(&site, "a1", "no route sends").await;
+    site.run("parked retry --all").await;
     assert_eq!(ids(&received(&site, "new", 1).await), ["a1"]);
     recorded(&site, "a1", "new", "delivered").await;
 }

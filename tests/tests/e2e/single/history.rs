@@ -482,6 +482,11 @@ async fn waiting_events_follow_changes_of_the_routes() {
         .await;
     site.finds("--state rerouted --destination acme/app", &["a1"])
         .await;
+    // No other destination has taken the place of `beta/app`, so only an operator's retry applies `to = []`.
+    assert_eq!(site.found("--state waiting").await, ["b1"]);
+    old.mock.refuse("/beta/orders b1", 422);
+    site.finds("--state parked", &["b1"]).await;
+    site.run("parked retry --all", 0).await;
     site.finds("--state dropped --destination beta/app", &["b1"])
         .await;
     assert!(site.found("--state waiting").await.is_empty());

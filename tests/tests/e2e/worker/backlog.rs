@@ -58,7 +58,7 @@ impl FanOut {
         site.configure("['effects',", "['next',");
         site.configure(
             "[[routes]]",
-            "[[routes]]\ntype = 'unused'\nto = ['effects', 'next']\n[[routes]]",
+            "[[routes]]\nsource = 'unused'\nto = ['effects', 'next']\n[[routes]]",
         );
     }
 
@@ -147,6 +147,12 @@ async fn kill_everywhere(parking: Parking, seed: u64) {
         Parking::File => None,
         _ => Some(all.site.second_worker("").await),
     };
+    // No worker saw the route change, so the entries were copied to `next` and have also stayed.
+    all.site.destination.heal();
+    all.site.emptied().await;
+    all.site
+        .json("parked drop --all --destination effects")
+        .await;
     all.expect_everything_in_order().await;
 }
 

@@ -1,5 +1,7 @@
 //! Tests how the entries of a backlog follow changes of the routes.
 
+mod upgrade;
+
 use super::*;
 use crate::guard;
 
@@ -23,9 +25,9 @@ impl Fleet {
 }
 
 /// Sends events while all destinations are down, and applies the routes `changes`, each after its delay. Asserts that the
-/// destinations of the last routes then receive every event in order, and that no entry is left.
+/// destinations of the last routes then receive every event in order, and that no entry is waiting.
 async fn change_routes_during_an_outage(changes: &[(Duration, &str)]) {
-    let fleet = Fleet::new([("a", ms(1)), ("b", ms(1)), ("c", ms(1))]);
+    let fleet = Fleet::new(["a", "b", "c", "d"].map(|name| (name, ms(1))));
     let ids = numbered("e", 3);
     for id in &ids {
         fleet.send("a+b", "e", id);
@@ -92,8 +94,8 @@ async fn no_sequence_of_route_changes_loses_or_reorders_a_waiting_event() {
                 )
             })
             .collect();
-        // A destination that is merely added beside another gets no waiting events, so the last routes have only one.
-        changes.push((random.choice(DELAYS).unwrap(), ROUTES[random.usize(..3)]));
+        // The last change replaces every destination at which the events can be.
+        changes.extend([(ms(15_000), "a+b+c"), (random.choice(DELAYS).unwrap(), "d")]);
         change_routes_during_an_outage(&changes).await;
     }
 }
@@ -178,31 +180,122 @@ async fn an_entry_moves_to_a_destination_that_its_interrupted_dispatch_never_rea
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_entry_moves_to_a_destination_that_its_message_does_not_reach_in_time() {
+async fn a_backlog_without_a_route_is_parked_until_the_route_returns() {
     let fleet = Fleet::new([("a", ms(1)), ("b", ms(1))]);
     fleet.fail("a", &["e0"]);
+    for id in numbered("e", 3) {
+        fleet.send("a+b", "e", &id);
+    }
+    fleet
+        .during(async |work| {
+            sleep(seconds(10)).await;
+            fleet.reload(work, all_to("b"));
+            fleet.destinations["a"].heal();
+            sleep(seconds(60)).await;
+            asked(&*fleet.rig.parking, CommandKind::Skip, None).await;
+            asked(&*fleet.rig.parking, CommandKind::Retry, None).await;
+            sleep(seconds(10)).await;
+            assert_eq!(
+                (fleet.seen("a").len(), fleet.rig.amount().await.events),
+                (0, 3)
+            );
+            fleet.reload(work, all_to("a+b"));
+            sleep(seconds(10)).await;
+        })
+        .await;
+    assert_eq!([fleet.seen("a"), fleet.seen("b")], [["e0", "e1", "e2"]; 2]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn without_a_backlog_an_event_whose_route_is_deleted_is_parked() {
+    let mut fleet = Fleet::new([("a", ms(1)), ("b", ms(1))]);
+    fleet.rig.has_backlog = false;
+    fleet.fail("b", &["e0"]);
     fleet.send("a+b", "e", "e0");
     fleet
         .during(async |work| {
             sleep(seconds(10)).await;
-            // This looks the same as a message that is still in the queue.
-            fleet
-                .rig
-                .parking
-                .progress("effect of e0", &["a".into()])
-                .await
-                .unwrap();
-            fleet.reload(work, all_to("b"));
-            sleep(seconds(60)).await;
-            assert_eq!(fleet.seen("b"), ["e0"]);
-            sleep(seconds(90)).await;
+            fleet.reload(work, all_to("a"));
+            fleet.destinations["b"].heal();
+            sleep(seconds(10)).await;
+            assert_eq!(fleet.rig.amount().await.events, 1);
+            fleet.reload(work, all_to("a+b"));
+            asked(&*fleet.rig.parking, CommandKind::Retry, None).await;
+            sleep(seconds(10)).await;
         })
         .await;
-    assert_eq!(fleet.seen("b"), ["e0", "e0"]);
+    assert_eq!([fleet.seen("a"), fleet.seen("b")], [["e0"]; 2]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn two_backlogs_that_are_divided_by_type_deliver_each_event_once() {
+async fn a_change_that_no_worker_saw_copies_the_backlog_once_and_keeps_it() {
+    let mut fleet = Fleet::new([("a", ms(1)), ("b", ms(1))]);
+    fleet.fail("a", &["e0"]);
+    for (n, routes) in ["a", "b", "b"].into_iter().enumerate() {
+        fleet.first_routes = Some(all_to(routes));
+        fleet.rig.stop = CancellationToken::new();
+        fleet.send("a", "e", &format!("e{n}"));
+        fleet.during(async |_| sleep(seconds(30)).await).await;
+    }
+    assert_eq!(fleet.seen("b"), numbered("e", 3));
+    assert_eq!(fleet.rig.amount().await.events, 1);
+
+    asked(&*fleet.rig.parking, CommandKind::Retry, None).await;
+    fleet.rig.stop = CancellationToken::new();
+    fleet.during(async |_| sleep(seconds(30)).await).await;
+    assert_eq!(fleet.seen("b"), numbered("e", 3));
+    assert_eq!(fleet.rig.amount().await.events, 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_route_that_is_deleted_during_a_retry_drops_nothing() {
+    let fleet = Fleet::new([("a", seconds(3))]);
+    fleet.destinations["a"].fail("e0", Failure::Permanent("no".into()), 1);
+    for id in numbered("e", 3) {
+        fleet.send("a", "e", &id);
+    }
+    fleet
+        .during(async |work| {
+            sleep(seconds(10)).await;
+            asked(&*fleet.rig.parking, CommandKind::Retry, None).await;
+            sleep(seconds(2)).await;
+            fleet.reload(
+                work,
+                vec![Route {
+                    to: Vec::new(),
+                    ..Route::all_to("")
+                }],
+            );
+            sleep(seconds(10)).await;
+            fleet.reload(work, all_to("a"));
+            sleep(seconds(10)).await;
+        })
+        .await;
+    assert_eq!(fleet.seen("a"), numbered("e", 3));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_missing_event_releases_its_parked_key_after_the_route_has_moved() {
+    let mut fleet = Fleet::new([("a", ms(1)), ("b", ms(1))]);
+    for destination in fleet.destinations.values_mut() {
+        destination.guards_sequence = true;
+    }
+    fleet.first_routes = Some(all_to("a"));
+    fleet.destinations["a"].fail("e1", Failure::OutOfOrder("a gap".into()), 1);
+    fleet.send_numbered("x", 1);
+    fleet
+        .during(async |work| {
+            sleep(seconds(10)).await;
+            fleet.reload(work, all_to("b"));
+            fleet.send_numbered("x", 0);
+            sleep(seconds(10)).await;
+        })
+        .await;
+    assert_eq!(fleet.seen("b"), numbered("e", 2));
+}
+
+#[tokio::test(start_paused = true)]
+async fn destinations_whose_routes_are_narrowed_still_get_their_waiting_events() {
     for (guards_sequence, first_healed) in [(false, "a"), (false, "b"), (true, "a"), (true, "b")] {
         let mut fleet = Fleet::new([("a", ms(1)), ("b", ms(1))]);
         fleet.destinations.get_mut("a").unwrap().guards_sequence = guards_sequence;
@@ -228,7 +321,7 @@ async fn two_backlogs_that_are_divided_by_type_deliver_each_event_once() {
             .await;
         assert_eq!(
             [fleet.seen("a"), fleet.seen("b")],
-            [["e0", "e2", "e4"], ["e1", "e3", "e5"]]
+            [numbered("e", 6), numbered("e", 6)]
         );
     }
 }
@@ -259,21 +352,22 @@ async fn two_backlogs_that_move_to_one_destination_keep_the_order() {
 #[tokio::test(start_paused = true)]
 async fn a_new_event_does_not_overtake_a_moving_one_that_is_not_the_last_in_its_backlog() {
     let fleet = Fleet::new([("a", ms(1)), ("b", ms(1))]);
-    let route = |tenant: &str, to| Route {
-        tenant: tenant.into(),
+    let route = |kind: &str, to| Route {
+        kind: format!("hmac.{kind}"),
         ..Route::all_to(to)
     };
     fleet.fail("a", &["e0"]);
     fleet
         .during(async |work| {
             fleet.reload(work, all_to("a"));
-            for (tenant, id) in [("staying", "e0"), ("moving", "e1"), ("staying", "e2")] {
-                fleet.send(tenant, "e", id);
+            for (n, kind) in ["staying", "moving", "staying"].into_iter().enumerate() {
+                fleet.send_numbered(kind, n);
             }
             sleep(seconds(30)).await;
             fleet.reload(work, vec![route("moving", "b"), route("staying", "a")]);
-            fleet.send("moving", "e", "e3");
+            fleet.send_numbered("moving", 3);
             sleep(seconds(30)).await;
+            assert_eq!(fleet.seen("b"), ["e1", "e3"], "`a` is still failing");
             fleet.destinations["a"].heal();
             sleep(seconds(120)).await;
         })
@@ -313,27 +407,22 @@ async fn an_entry_moves_to_a_destination_that_its_dead_letter_never_reached() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_entry_does_not_rely_on_a_copy_that_waits_in_another_destinations_backlog() {
+async fn a_new_destination_waits_for_the_parked_events_that_are_routed_to_it() {
     let mut fleet = Fleet::new([("a", ms(1)), ("b", ms(1)), ("c", ms(1))]);
     fleet.first_routes = Some(all_to("a+c"));
     fleet.destinations["a"].fail("e0", Failure::Permanent("no".into()), u32::MAX);
-    fleet.fail("c", &["e1"]);
     fleet.send("a", "e", "e0");
     fleet
         .during(async |work| {
             sleep(seconds(5)).await;
-            // The copy for `b` waits behind the event that is parked at `a`.
             fleet.reload(work, all_to("b+c"));
             fleet.send("a", "e", "e1");
             sleep(seconds(30)).await;
-            // That copy is dropped, because `c` has one.
-            fleet.reload(work, all_to("c"));
+            assert!(fleet.seen("b").is_empty());
+            assert_eq!(fleet.seen("c"), ["e0", "e1"]);
             asked(&*fleet.rig.parking, CommandKind::Retry, None).await;
             sleep(seconds(30)).await;
-            assert!(fleet.seen("b").is_empty() && fleet.rig.amount().await.events == 0);
-            fleet.reload(work, all_to("b"));
-            sleep(seconds(90)).await;
         })
         .await;
-    assert_eq!(fleet.seen("b"), ["e1"]);
+    assert_eq!([fleet.seen("b"), fleet.seen("c")], [["e0", "e1"]; 2]);
 }

@@ -6,6 +6,7 @@ use crate::parking::backlog::Backlog;
 use crate::parking::backlog::key::{AddReason, NewEntry};
 use crate::parking::backlog::parked::ParkedScope;
 use crate::parking::backlog::record::{BacklogEntry, BacklogId, EntryRoute};
+use crate::parking::backlog::route_check::RouteCheck;
 use crate::parking::command::{DetailedReport, RelatedStores, SkipUnit};
 
 const BAD: &str = "reject: 422";
@@ -67,6 +68,7 @@ async fn park_at(work: &TestProcessor, destination: &str, failed: FailureRecord)
             failed: None,
         },
         is_guarded: false,
+        check: RouteCheck::default(),
         reason: AddReason::Failed(failed),
     };
     let backlog = Backlog::new(work.parking.backlog().unwrap().0);

@@ -1,0 +1,79 @@
+//! Builds the entries of a routed event.
+
+use std::time::Duration;
+
+use hookgate_message::Received;
+
+use crate::clock::wall_ms;
+use crate::destination::Deliver;
+use crate::event::Event;
+use crate::guard;
+use crate::parking::backlog::key::{AddReason, NewEntry};
+use crate::parking::backlog::record::{BacklogEntry, EntryRoute, KeyRecord};
+use crate::parking::backlog::route_check::RouteCheck;
+use crate::routing::Routing;
+use crate::routing::changes::without;
+use crate::routing::filter::FilterResult;
+
+/// An event with its destinations, and the version of the routes that selected them.
+pub(crate) struct RoutedEvent<'a, D> {
+    pub routing: &'a Routing<D>,
+    pub received: &'a Received<'a>,
+    pub routed: &'a FilterResult<'a>,
+}
+
+/// Returns the reason for adding an event that comes from `record`. An operator's retry continues at the new destination.
+pub(super) fn inherited_reason(record: &KeyRecord) -> AddReason {
+    if record.is_waiting() {
+        AddReason::Waiting(Duration::ZERO, None)
+    } else {
+        AddReason::Retry(record.rate, None)
+    }
+}
+
+/// Returns the key of a held event's progress record. The record of its message is deleted when that is acknowledged.
+pub(super) fn held_progress_key(event: &Event) -> String {
+    format!("held:{}:{}", event.sequence, event.known_by())
+}
+
+impl<D: Deliver> RoutedEvent<'_, D> {
+    /// Returns the entry for one destination. `kept` is the event as the store must hold it.
+    pub fn entry(&self, kept: &Event, destination: &str, reason: AddReason) -> NewEntry {
+        let Self {
+            routing,
+            received,
+            routed,
+        } = *self;
+        let guarded = routing
+            .get(destination)
+            .filter(|to| to.destination.call.guards_sequence())
+            .and_then(|_| guard::sequence(received).ok())
+            .map(guard::place);
+        let owned = |names: Vec<&str>| names.into_iter().map(str::to_owned).collect();
+        let mut matched = [&routed.selected[..], &routed.excluded].concat();
+        matched.sort_unstable();
+        let mut route = EntryRoute {
+            others: owned(without(&routed.selected, &[destination])),
+            matched: Some(owned(matched)),
+            ..EntryRoute::of(received)
+        };
+        routing.note_undecided(&mut route, received, destination, &routed.undecided);
+        let failed = match &reason {
+            AddReason::Failed(failed) => Some(failed.clone()),
+            AddReason::Waiting(..) | AddReason::InAttempt | AddReason::Retry(..) => None,
+        };
+        NewEntry {
+            is_guarded: guarded.is_some(),
+            position: guarded.unwrap_or_else(|| kept.sequence.clone()),
+            entry: BacklogEntry {
+                event: kept.clone(),
+                added_at: wall_ms(),
+                route,
+                moved_from: None,
+                failed,
+            },
+            reason,
+            check: RouteCheck::new(&routing.source_routes(received.tenant, received.source)),
+        }
+    }
+}
