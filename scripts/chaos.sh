@@ -29,6 +29,11 @@ run CHAOS_REMOTE_SEEDS="${CHAOS_REMOTE_SEEDS:-60}" CHAOS_REMOTE_FROM="${CHAOS_RE
 run CHAOS_SEEDS="${CHAOS_ALIKE_SEEDS:-2000}" CHAOS_FROM="${CHAOS_FROM:-1000}" \
     cargo test ${CARGO_FLAGS:-} --workspace --test it chaos::alike -- --nocapture
 
+# Simulate workers with seeds that no earlier run has tried.
+first=$(date +%s)00000
+run SIMULATION_SEEDS="${SIMULATION_SEEDS:-$first..$((first + 20000))}" \
+    cargo test ${CARGO_FLAGS:-} --workspace --lib simulation:: -- --nocapture
+
 # Compare the plugins with independent computations of their signatures.
 run DIFFERENTIAL_CASES=6000 cargo test ${CARGO_FLAGS:-} --workspace --test it differential::
 

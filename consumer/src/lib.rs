@@ -95,6 +95,8 @@ mod retries;
 pub mod route;
 mod routing;
 mod sample;
+#[cfg(test)]
+mod simulation;
 pub mod telemetry;
 pub mod work;
 pub mod worker;

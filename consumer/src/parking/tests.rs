@@ -1,4 +1,4 @@
-//! Contract tests that run against every parking store: file, DynamoDB and PostgreSQL.
+//! Contract tests that run against every parking store: file, DynamoDB, PostgreSQL and that of the simulation.
 
 use super::command::{Command, CommandKind, KeyFilter, Report};
 use super::dynamodb::DynamoParking;
@@ -35,6 +35,12 @@ macro_rules! everywhere {
             async fn $name() {
                 let (_directory, parking) = super::file();
                 super::$name(&parking).await;
+            })*
+        }
+        mod in_memory {
+            $(#[tokio::test]
+            async fn $name() {
+                super::$name(&crate::simulation::store::MemoryParking::default()).await;
             })*
         }
         mod in_a_table {

@@ -18,6 +18,9 @@ pub const KEPT_ATTRIBUTE: &str = "hookgate-kept";
 /// The maximum size of an object: the largest body in base64.
 const MAX_OBJECT: usize = MAX_LARGE_BODY.div_ceil(3) * 4;
 
+/// An object up to this size is hashed without switching to a blocking thread.
+const MAX_INLINE: usize = 4 << 10;
+
 /// Returns the SHA-256 digest of `bytes` in lowercase hexadecimal.
 pub fn sha256_hex(bytes: &[u8]) -> String {
     let mut digest = Context::new(&SHA256);
@@ -96,11 +99,13 @@ impl PayloadStore {
 
     async fn verified(&self, key: String, object: &ObjectDigest) -> Result<Bytes, PayloadError> {
         let body = self.get(&key, object.size).await?;
-        match tokio::task::spawn_blocking(move || {
-            (lower_if_large(body.len(), || sha256_hex(&body)), body)
-        })
-        .await
-        {
+        let hashed = if body.len() <= MAX_INLINE {
+            Ok((sha256_hex(&body), body))
+        } else {
+            let hash = move || (lower_if_large(body.len(), || sha256_hex(&body)), body);
+            tokio::task::spawn_blocking(hash).await
+        };
+        match hashed {
             Ok((sha256, body)) if sha256 == object.sha256 => Ok(body),
             Ok(_) => Err(PayloadError::Altered(key)),
             Err(error) => Err(self.location().failure("verify", &error.into())),

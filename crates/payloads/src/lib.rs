@@ -30,5 +30,5 @@ pub use directory::Directory;
 pub use error::PayloadError;
 pub use large::{KEPT_ATTRIBUTE, sha256_hex};
 pub use location::PayloadLocation;
-pub use objects::{KEPT, LARGE, ListedObject, SPILL};
+pub use objects::{KEPT, LARGE, ListedObject, Objects, SPILL};
 pub use store::PayloadStore;

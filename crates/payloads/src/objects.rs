@@ -35,7 +35,7 @@ pub(crate) fn is_valid_key(key: &str) -> bool {
 ///
 /// An operation that fails or is dropped takes effect completely or not at all, possibly later.
 #[async_trait]
-pub(crate) trait Objects: Send + Sync {
+pub trait Objects: Send + Sync {
     /// Creates or replaces an object. It is durable on return.
     async fn put(&self, key: &str, bytes: Bytes) -> io::Result<()>;
 

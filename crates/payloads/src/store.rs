@@ -54,6 +54,15 @@ impl PayloadStore {
                 aws,
             } => Box::new(S3Objects::new(bucket, prefix, aws)),
         };
+        Self::with_objects(location, objects, errors)
+    }
+
+    /// Like [`Self::new`], with another implementation of the storage.
+    pub fn with_objects(
+        location: PayloadLocation,
+        objects: Box<dyn Objects>,
+        errors: Counter,
+    ) -> Arc<Self> {
         Arc::new(Self {
             location,
             objects,

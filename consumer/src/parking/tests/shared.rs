@@ -4,6 +4,13 @@ use super::*;
 
 macro_rules! in_both {
     ($($name:ident)*) => {
+        mod in_memory {
+            $(#[tokio::test]
+            async fn $name() {
+                let one = crate::simulation::store::MemoryParking::default();
+                super::$name(one.for_another_worker(), one).await;
+            })*
+        }
         mod in_a_table {
             $(#[tokio::test]
             async fn $name() {
