@@ -3,7 +3,7 @@
 //! Leases and the order of events do not depend on the routing, so a reload neither releases nor repeats an event. An
 //! attempt in progress finishes at the destination at which it started. An event that waits for a replaced destination
 //! continues with its successor, and one that waits for a removed destination is parked. `backlog::route_rules` decides
-//! what a change of the routes means for a waiting event.
+//! whether a waiting event moves or stays after a route change.
 
 use std::sync::Arc;
 
