@@ -140,7 +140,7 @@ class InputsOfThisProject(unittest.TestCase):
             "consumer/src/engine.rs": {"semver"},
             "consumer/src/lib.rs": {"lint-docs", "semver"},
             "docs/operations/runbook.md": {"docs", "infra-e2e"},
-            "docs/reference/worker.md": packaging | {"docs", "infra-e2e", "story"},
+            "docs/reference/configuration.md": packaging | {"docs", "infra-e2e", "story"},
             "gateway/build.rs": {"install-check"},
             "gateway/src/embedded/storage/log.rs": {"lint-logs"},
             "gateway/src/lib.rs": {"lint-docs"},

@@ -1,6 +1,6 @@
 //! The structure of `worker.toml`, and of the worker's sections in `hookgate.toml`.
 //!
-//! `docs/reference/worker.md` is generated from the doc comments in this file.
+//! `docs/reference/configuration.md` is generated from the doc comments in this file.
 
 mod credentials;
 mod destination;
@@ -233,23 +233,28 @@ pub struct Tenant {
     pub routes: Vec<Route>,
 }
 
-/// In `hookgate.toml`, the settings of the worker that `worker.toml` has under `[queue]`. Changes take effect at the
-/// next start.
+/// The worker, which takes events from the queue and delivers them. Changes take effect at the next start.
 #[derive(Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct WorkerTable {
-    /// As `queue.visibility`. After a crash, the events that were in flight wait this long. Default `"1m"`.
+    /// The visibility timeout of received messages, from 3 seconds to 12 hours. While an event is in flight, the worker
+    /// renews the timeout each time a third of it has passed. After a crash, the events that were in flight wait
+    /// this long. Default `"1m"`.
     #[serde(deserialize_with = "time")]
     pub visibility: Duration,
-    /// As `queue.max_in_flight`. Default 100.
+    /// The maximum number of events held in memory. Default 100.
     pub max_in_flight: usize,
-    /// As `queue.max_bytes`. Default `"64MiB"`.
+    /// The maximum total size of the messages held in memory, which may be exceeded by one message. Each requested
+    /// message counts as 1 MiB until it arrives, so values below `"10MiB"` make receive batches smaller. Default
+    /// `"64MiB"`.
     #[serde(deserialize_with = "size")]
     pub max_bytes: Size,
-    /// As `queue.drain`. Default `"25s"`.
+    /// The grace period for in-flight events after SIGTERM. Unfinished events are then released to the queue. Default
+    /// `"25s"`.
     #[serde(deserialize_with = "time")]
     pub drain: Duration,
-    /// With SQS: as `queue.dead_letters`. The dead letters of the embedded queue are always parked. Default: none.
+    /// With SQS: the URL of the dead-letter queue, whose messages the worker moves to the parking store. Default: they
+    /// stay in that queue. The dead letters of the embedded queue are always parked.
     pub dead_letters: Option<String>,
     /// With `--role worker`: the address of the admin listener, so that both roles can run on one machine. Default:
     /// `admin.listen`.
@@ -305,19 +310,15 @@ pub(super) struct Queue {
     pub access_key: Option<String>,
     /// A secret reference to the secret access key. Required with `access_key`.
     pub secret: Option<SecretRef>,
-    /// The visibility timeout of received messages, from 3 seconds to 12 hours. While an event is in flight, the worker
-    /// renews the timeout each time a third of it has passed. Default `"1m"`.
+    /// As `worker.visibility`. Default `"1m"`.
     #[serde(deserialize_with = "time")]
     pub visibility: Duration,
-    /// The maximum number of events held in memory. Default 100.
+    /// As `worker.max_in_flight`. Default 100.
     pub max_in_flight: usize,
-    /// The maximum total size of the messages held in memory, which may be exceeded by one message. Each requested
-    /// message counts as 1 MiB until it arrives, so values below `"10MiB"` make receive batches smaller. Default
-    /// `"64MiB"`.
+    /// As `worker.max_bytes`. Default `"64MiB"`.
     #[serde(deserialize_with = "size")]
     pub max_bytes: Size,
-    /// The grace period for in-flight events after SIGTERM. Unfinished events are then released to the queue. Default
-    /// `"25s"`.
+    /// As `worker.drain`. Default `"25s"`.
     #[serde(deserialize_with = "time")]
     pub drain: Duration,
     /// Further queues, by name. Default: none.

@@ -1,6 +1,4 @@
-//! Generates `docs/reference/worker.md`, and tests that the stored page is current.
-
-use std::path::Path;
+//! Tests that the worker's keys are documented. The gateway generates `docs/reference/configuration.md` from them.
 
 use hookgate_config::reference;
 
@@ -39,81 +37,17 @@ const TABLES: [(&str, &str); 21] = [
     ("[reload]", "Reload"),
 ];
 
-const INTRO: &str = "\
-# Configuration of the worker
-
-<!-- Generated from the doc comments in consumer/src/config/file.rs and file/. After changing them, run:
-     UPDATE=1 make test FILTER=config::reference -->
-
-These sections configure the worker that `hookgate serve` runs from [`hookgate.toml`](configuration.md), or a separate
-`hookgate-worker`. That program reads `worker.toml`, the file given with `--config`, or an environment variable with
-`--config env:NAME`. Run either program's `check` command to validate the configuration.
-
-- `[worker]` exists only in `hookgate.toml`. `[queue]`, `[outbox]`, `[admin]`, `[aws]` and `[reload]`, as described here,
-  exist only in `worker.toml`. All other sections are the same in both files.
-- Unknown keys are errors.
-- Durations and sizes are strings with a unit, such as `\"500ms\"`, `\"1m\"` or `\"64MiB\"`.
-- Relative paths are resolved against the file's directory, or against the working directory with `--config env:NAME`.
-- Secrets are never written inline. Use a secret reference: `\"env:NAME\"`, `\"file:PATH\"`, `\"secretsmanager:NAME\"` or
-  `\"ssm:NAME\"`.
-
-[Delivering events](../guides/destinations.md), [HTTP destinations](../guides/destinations.md) and
-[PostgreSQL](../guides/postgres.md) explain how to use these settings. This is a complete `worker.toml`:
-
-```toml
-[queue]
-url = \"https://sqs.eu-west-1.amazonaws.com/123456789012/hookgate.fifo\"
-
-[destinations.billing]
-url = \"https://billing.example.com/events\"
-
-[[routes]]
-source = \"stripe\"
-to = [\"billing\"]
-```
-";
-
-#[test]
-fn the_stored_reference_is_current() {
-    // These tables are listed as keys and also have separate sections.
-    let tables = [
-        "Option<Merge>",
-        "Option<Box<KafkaTable>>",
-        "Option<Box<RefetchTable>>",
-        "Option<Box<TemplateTable>>",
-        "TransformOptions",
-        "Option<BasicAuth>",
-        "Option<OAuth2>",
-        "BTreeMap<String, Destination>",
-        "BTreeMap<String, SeparateQueue>",
-    ];
-    let lists = SOURCE
-        .replace("Vec<StatusEntry>", "Vec<toml::Value>")
-        .replace("Vec<Route>", "Vec<toml::Value>");
-    let source = tables
-        .iter()
-        .fold(lists, |source, name| source.replace(name, "toml::Table"));
-    let (all, mut page) = (reference::sections(&source), INTRO.to_owned());
-    for (heading, name) in TABLES.into_iter().chain([("[worker]", "WorkerTable")]) {
-        let section = &all[name];
-        reference::write_section(
-            &mut page,
-            heading,
-            &section.documentation,
-            &section.keys,
-            &["RequestMode", "ClientAuthentication"],
-        );
-    }
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/worker.md");
-    reference::assert_current(&path, &page);
+/// Returns the reference's example of a `worker.toml`.
+fn worker_example() -> &'static str {
+    let page = include_str!("../../../docs/reference/configuration.md");
+    let (_, part) = page.split_once("## Keys of `worker.toml` only").unwrap();
+    reference::first_example(part).unwrap()
 }
 
 #[test]
 fn every_key_is_in_the_reference_with_its_default() {
-    let (all, example) = (
-        reference::sections(SOURCE),
-        reference::first_example(INTRO).unwrap(),
-    );
+    let all = reference::sections(SOURCE);
+    let example = worker_example();
     for (table, name) in TABLES {
         let keys = &all[name].keys;
         for key in keys {
@@ -137,6 +71,6 @@ fn every_key_is_in_the_reference_with_its_default() {
 }
 
 #[test]
-fn the_introductions_example_is_a_configuration() {
-    super::tests::loaded(reference::first_example(INTRO).unwrap(), &[]).unwrap();
+fn the_references_example_is_a_configuration() {
+    super::tests::loaded(worker_example(), &[]).unwrap();
 }

@@ -50,7 +50,7 @@ pub(crate) struct Api {
     /// Single sign-on for the console.
     pub sso: Option<Sso>,
     /// Whether the API's tenants may have destinations and routes, for which `hookgate serve` runs its worker. Set it to
-    /// `false` if `hookgate-worker` or your own consumers read the queue. Default `true`.
+    /// `false` if the separate worker program or your own consumers read the queue. Default `true`.
     pub destinations: bool,
     /// How long the audit log keeps a change. Default `"365days"`.
     pub audit_retention: Time,

@@ -16,28 +16,86 @@ const SOURCE: &str = concat!(
     include_str!("tls_sections.rs")
 );
 
+const WORKER_SOURCE: &str = concat!(
+    include_str!("../../../consumer/src/config/file.rs"),
+    include_str!("../../../consumer/src/config/file/credentials.rs"),
+    include_str!("../../../consumer/src/config/file/destination.rs"),
+    include_str!("../../../consumer/src/config/file/history.rs"),
+    include_str!("../../../consumer/src/config/file/kafka.rs"),
+    include_str!("../../../consumer/src/config/file/reshape.rs"),
+    include_str!("../../../consumer/src/config/file/payloads.rs")
+);
+
+/// The worker's tables in `hookgate.toml`, each with the name of its struct in [`WORKER_SOURCE`].
+const WORKER_TABLES: [(&str, &str); 16] = [
+    ("[destinations.NAME]", "Destination"),
+    ("[destinations.NAME.basic_auth]", "BasicAuth"),
+    ("[destinations.NAME.oauth2]", "OAuth2"),
+    ("[destinations.NAME.merge]", "Merge"),
+    ("[destinations.NAME.kafka]", "KafkaTable"),
+    ("[destinations.NAME.refetch]", "RefetchTable"),
+    ("[destinations.NAME.template]", "TemplateTable"),
+    ("[[routes]]", "Route"),
+    ("[tenants.TENANT]", "Tenant"),
+    ("[worker]", "WorkerTable"),
+    ("[retry]", "Retry"),
+    ("[databases.NAME]", "Database"),
+    ("[horizon]", "Horizon"),
+    ("[parking]", "Parking"),
+    ("[history]", "History"),
+    ("[payloads]", "Payloads"),
+];
+
+/// The tables that `hookgate.toml` lacks, or has with other keys.
+const WORKER_FILE_TABLES: [(&str, &str); 6] = [
+    ("[queue]", "Queue"),
+    ("[queue.separate.NAME]", "SeparateQueue"),
+    ("[outbox]", "Outbox"),
+    ("[admin]", "Admin"),
+    ("[aws]", "Aws"),
+    ("[reload]", "Reload"),
+];
+
 const INTRO: &str = "\
 # Configuration
 
-<!-- Generated from the comments in gateway/src/config/*.rs. After changing them, run:
+<!-- Generated from the comments in gateway/src/config and consumer/src/config. After changing them, run:
      UPDATE=1 make test FILTER=config::reference -->
 
-This page describes the sections of `hookgate.toml` that receive and queue events. The sections that deliver them, such as
-`[destinations]`, `[[routes]]` and `[worker]`, are in the [worker's reference](worker.md), and so are `[history]` and `[payloads]`.
-
-Hookgate is configured with one TOML file. Unknown keys are errors. Durations and sizes are strings with a unit, such as
+Hookgate is configured with one TOML file, `hookgate.toml`. Unknown keys are errors. Durations and sizes are strings with a unit, such as
 `\"300s\"`, `\"5m\"`, `\"15days\"`, `\"512KiB\"` or `\"1MiB\"`. A bare number is an error. Relative paths are resolved against the
 file's directory. `hookgate check` reports all problems in one run.
 
 If a file is inconvenient, as in a container, `--config env:NAME` reads the same text from the environment variable `NAME`, and
-`--config s3://BUCKET/KEY` reads it from S3. In both cases, relative paths are resolved against the working directory. Wherever a
-secret can be given as `\"file:PATH\"`, it can also be stored in Secrets Manager or Parameter Store. See
+`--config s3://BUCKET/KEY` reads it from S3. In both cases, relative paths are resolved against the working directory.
+
+Secrets are never written inline. Use a secret reference: `\"env:NAME\"`, `\"file:PATH\"`, `\"secretsmanager:NAME\"` or `\"ssm:NAME\"`. See
 [Configuration and secrets from AWS](../operations/aws.md#configuration-and-secrets-from-aws).
 
 ```toml
 [tenants.acme.sources.github]
 plugin = \"github\"
 secrets.secret = [\"env:GITHUB_WEBHOOK_SECRET\"]
+```
+";
+
+const WORKER_FILE_INTRO: &str = "
+## Keys of `worker.toml` only
+
+[The separate worker program](../operations/upgrading.md#the-separate-worker-program) reads `worker.toml`, or the file or `env:NAME`
+given with `--config`. That file has the sections below, and those from `[destinations.NAME]` to `[payloads]` above, except `[worker]`.
+This is a complete example:
+
+```toml
+[queue]
+url = \"https://sqs.eu-west-1.amazonaws.com/123456789012/hookgate.fifo\"
+
+[destinations.billing]
+url = \"https://billing.example.com/events\"
+
+[[routes]]
+source = \"stripe\"
+to = [\"billing\"]
 ```
 ";
 
@@ -74,7 +132,7 @@ fn section(page: &mut String, all: &BTreeMap<String, Section>, path: &str, name:
     let keys: Vec<_> = this
         .keys
         .iter()
-        // The worker's tables are on its own page.
+        // The worker's tables are written by `worker_part`.
         .filter(|key| subsection(key).is_none() && !key.rust_type.contains("tables::"))
         .collect();
     if !keys.is_empty() {
@@ -92,12 +150,85 @@ fn section(page: &mut String, all: &BTreeMap<String, Section>, path: &str, name:
     }
 }
 
+/// Returns the sections of the given tables of the worker.
+fn worker_part(headings: &[(&str, &str)]) -> String {
+    // These tables are listed as keys and also have separate sections.
+    let tables = [
+        "Option<Merge>",
+        "Option<Box<KafkaTable>>",
+        "Option<Box<RefetchTable>>",
+        "Option<Box<TemplateTable>>",
+        "TransformOptions",
+        "Option<BasicAuth>",
+        "Option<OAuth2>",
+        "BTreeMap<String, Destination>",
+        "BTreeMap<String, SeparateQueue>",
+    ];
+    let lists = WORKER_SOURCE
+        .replace("Vec<StatusEntry>", "Vec<toml::Value>")
+        .replace("Vec<Route>", "Vec<toml::Value>");
+    let source = tables
+        .iter()
+        .fold(lists, |source, name| source.replace(name, "toml::Table"));
+    let all = reference::sections(&source);
+    let mut part = String::new();
+    for &(heading, name) in headings {
+        reference::write_section(
+            &mut part,
+            heading,
+            &all[name].documentation,
+            &all[name].keys,
+            &["RequestMode", "ClientAuthentication"],
+        );
+    }
+    part
+}
+
+/// Returns links to the sections of `part`, without their subsections.
+fn index(part: &str) -> String {
+    let mut links = Vec::new();
+    let mut parent: Option<String> = None;
+    for heading in part.lines().filter_map(|line| line.strip_prefix("## ")) {
+        let path = heading.trim_matches(['`', '[', ']']);
+        if parent
+            .as_ref()
+            .is_none_or(|prefix| !path.starts_with(prefix))
+        {
+            let anchor = path.replace('.', "").to_lowercase();
+            links.push(format!("[{heading}](#{anchor})"));
+            parent = Some(format!("{path}."));
+        }
+    }
+    links.join(", ")
+}
+
 #[test]
 fn the_stored_reference_is_current() {
-    let mut page = INTRO.to_owned();
-    section(&mut page, &reference::sections(SOURCE), "", "Config");
+    let mut receiving = String::new();
+    section(&mut receiving, &reference::sections(SOURCE), "", "Config");
+    let delivering = worker_part(&WORKER_TABLES);
+    let worker_file = worker_part(&WORKER_FILE_TABLES).replace("\n## ", "\n### ");
+    let page = format!(
+        "{INTRO}\n\
+         - Receiving and queueing: {}\n\
+         - Delivering and storing: {}\n\
+         - [Keys of `worker.toml` only](#keys-of-workertoml-only)\n\
+         {receiving}{delivering}{WORKER_FILE_INTRO}{worker_file}",
+        index(&receiving),
+        index(&delivering),
+    );
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/configuration.md");
     reference::assert_current(&path, &page);
+}
+
+#[test]
+fn every_table_of_the_worker_is_in_the_reference() {
+    let mut unlisted = reference::sections(WORKER_SOURCE);
+    for (_, name) in WORKER_TABLES.into_iter().chain(WORKER_FILE_TABLES) {
+        unlisted.remove(name);
+    }
+    let not_tables = ["ApiUse", "DeclaredDestination<'a>", "File"];
+    assert_eq!(unlisted.into_keys().collect::<Vec<_>>(), not_tables);
 }
 
 #[test]

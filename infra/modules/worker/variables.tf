@@ -143,7 +143,7 @@ variable "separate_queues" {
 }
 
 variable "destinations" {
-  description = "Destinations, keyed by name. The attributes are the keys of `[destinations.NAME]` in docs/reference/worker.md, except that `url` and `oauth2.token_url` must use HTTPS on port 443, every secret and certificate is the name of an environment variable, without `env:`, `secret_url` names a secret that holds the `url`, `proxy` is `http://HOST:PORT` or such a name, `transform` needs `api` and is a built-in one, and `merge` needs `database` or a `stage` in S3. `routes` and `relay.to` decide which service delivers to a destination."
+  description = "Destinations, keyed by name. The attributes are the keys of `[destinations.NAME]` in docs/reference/configuration.md, except that `url` and `oauth2.token_url` must use HTTPS on port 443, every secret and certificate is the name of an environment variable, without `env:`, `secret_url` names a secret that holds the `url`, `proxy` is `http://HOST:PORT` or such a name, `transform` needs `api` and is a built-in one, and `merge` needs `database` or a `stage` in S3. `routes` and `relay.to` decide which service delivers to a destination."
   type = map(object({
     url                     = optional(string)
     secret_url              = optional(string)
@@ -243,7 +243,7 @@ variable "destinations" {
 
   validation {
     condition     = length([for name, destination in var.destinations : name if destination.url == null && destination.secret_url == null && length(concat(destination.secrets, keys(destination.headers), keys(destination.secret_headers), [for key in ["connect_timeout", "request", "retry_statuses", "park_statuses", "basic_auth", "oauth2", "certificate_authorities", "client_certificate", "proxy"] : key if destination[key] != null], [for key in ["allow_private", "wrap_cloudevents"] : key if destination[key] == true])) > 0]) == 0
-    error_message = "These destinations have HTTP settings but no `url`: ${join(", ", [for name, destination in var.destinations : name if destination.url == null && destination.secret_url == null && length(concat(destination.secrets, keys(destination.headers), keys(destination.secret_headers), [for key in ["connect_timeout", "request", "retry_statuses", "park_statuses", "basic_auth", "oauth2", "certificate_authorities", "client_certificate", "proxy"] : key if destination[key] != null], [for key in ["allow_private", "wrap_cloudevents"] : key if destination[key] == true])) > 0])}.\nhint: remove the settings that docs/reference/worker.md marks \"With `url`\"."
+    error_message = "These destinations have HTTP settings but no `url`: ${join(", ", [for name, destination in var.destinations : name if destination.url == null && destination.secret_url == null && length(concat(destination.secrets, keys(destination.headers), keys(destination.secret_headers), [for key in ["connect_timeout", "request", "retry_statuses", "park_statuses", "basic_auth", "oauth2", "certificate_authorities", "client_certificate", "proxy"] : key if destination[key] != null], [for key in ["allow_private", "wrap_cloudevents"] : key if destination[key] == true])) > 0])}.\nhint: remove the settings that docs/reference/configuration.md marks \"With `url`\"."
   }
 
   validation {
@@ -303,7 +303,7 @@ variable "destinations" {
 }
 
 variable "databases" {
-  description = "Existing PostgreSQL databases, keyed by name. The attributes are the keys of `[databases.NAME]` in docs/reference/worker.md, except that `url` and `password` are names of secrets. `sslrootcert` names a secret with PEM certificates, which the URL must refer to as `sslrootcert=env:NAME`."
+  description = "Existing PostgreSQL databases, keyed by name. The attributes are the keys of `[databases.NAME]` in docs/reference/configuration.md, except that `url` and `password` are names of secrets. `sslrootcert` names a secret with PEM certificates, which the URL must refer to as `sslrootcert=env:NAME`."
   type = map(object({
     url             = string
     password        = optional(string)
@@ -445,7 +445,7 @@ variable "destination_key_arns" {
 }
 
 variable "routes" {
-  description = "Rules that map events to destinations. The attributes are the keys of `[[routes]]` in docs/reference/worker.md."
+  description = "Rules that map events to destinations. The attributes are the keys of `[[routes]]` in docs/reference/configuration.md."
   type = list(object({
     tenant = optional(string)
     source = optional(string)
@@ -493,7 +493,7 @@ variable "secret_key_arns" {
 }
 
 variable "queue" {
-  description = "Settings for receiving messages (see `[queue]` in docs/reference/worker.md)."
+  description = "Settings for receiving messages (see `[worker]` in docs/reference/configuration.md)."
   type = object({
     visibility    = optional(string)
     max_in_flight = optional(number)
@@ -503,7 +503,7 @@ variable "queue" {
 }
 
 variable "retry" {
-  description = "Retry settings (see `[retry]` in docs/reference/worker.md). While the backlog is off, the queue must retain messages for longer than `max_age`, which is 3 days by default."
+  description = "Retry settings (see `[retry]` in docs/reference/configuration.md). While the backlog is off, the queue must retain messages for longer than `max_age`, which is 3 days by default."
   type = object({
     attempts = optional(number)
     first    = optional(string)

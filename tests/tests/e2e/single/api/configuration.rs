@@ -170,21 +170,14 @@ async fn the_api_has_the_keys_of_the_file() {
         "tenant",
     ];
     let schemas = &hookgate_control::openapi()["components"]["schemas"];
-    let pages = [
-        include_str!("../../../../../docs/reference/configuration.md"),
-        include_str!("../../../../../docs/reference/worker.md"),
-    ];
+    let page = include_str!("../../../../../docs/reference/configuration.md");
     for (schema, heading) in [
         ("SourceSettings", "`[tenants.TENANT.sources.SOURCE]`"),
         ("Limits", "`[limits]`"),
         ("DestinationSettings", "`[destinations.NAME]`"),
         ("RouteSettings", "`[[routes]]`"),
     ] {
-        let section = pages
-            .iter()
-            .find_map(|page| page.split_once(&format!("# {heading}\n")))
-            .unwrap()
-            .1;
+        let section = page.split_once(&format!("# {heading}\n")).unwrap().1;
         let rows = section.split("\n#").next().unwrap().lines();
         let keys = rows.filter_map(|row| row.strip_prefix("| `")?.split('`').next());
         let prefix = format!("## {}.", heading.trim_end_matches("]`"));
