@@ -93,13 +93,22 @@ output "worker_configuration" {
   value       = one(module.worker[*].toml)
 }
 
+output "operator_configuration" {
+  description = "The hookgate.toml for the runbook's commands: `configuration` with the worker's parking table, destinations and routes. Do not serve it, because the destinations may lack their secrets."
+  value = join("\n", concat(
+    [module.configuration.toml],
+    [for toml in module.worker[*].parking_toml : toml if !local.gateways_use_parking],
+    [for toml in module.worker[*].operator_toml : toml if !local.has_api],
+  ))
+}
+
 output "worker_parked_configuration" {
   description = "The worker configuration without secrets, which is sufficient for `hookgate-worker parked`, `replay`, and `destinations pause` and `resume`."
   value       = one(module.worker[*].parked_toml)
 }
 
 output "worker_operator_policy" {
-  description = "IAM policy (JSON) that an operator needs to run `hookgate-worker parked`, `replay`, and `destinations pause` and `resume`."
+  description = "IAM policy (JSON) that an operator needs to run `hookgate parked`, and `destinations pause` and `resume`."
   value       = one(module.worker[*].operator_policy)
 }
 

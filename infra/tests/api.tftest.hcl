@@ -427,6 +427,11 @@ run "workers_with_the_api_run_transforms" {
     condition     = length(regexall("\\[parking\\]", module.configuration.toml)) == 1
     error_message = "The configuration must have one [parking]."
   }
+
+  assert {
+    condition     = output.operator_configuration == output.configuration
+    error_message = output.operator_configuration
+  }
 }
 
 run "gateways_without_the_api_use_the_parking_table_to_report_rejections" {
@@ -444,6 +449,11 @@ run "gateways_without_the_api_use_the_parking_table_to_report_rejections" {
   assert {
     condition     = length(regexall("\\[parking\\]", module.configuration.toml)) == 1 && contains(local.gateway_parking_statements[0].Action, "dynamodb:PutItem")
     error_message = "The gateways must be able to write to the parking table."
+  }
+
+  assert {
+    condition     = output.operator_configuration == join("\n", [output.configuration, module.worker[0].operator_toml])
+    error_message = output.operator_configuration
   }
 }
 

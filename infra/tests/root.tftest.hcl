@@ -158,6 +158,11 @@ run "a_worker_works_on_the_queue_with_its_own_secret_and_table" {
   }
 
   assert {
+    condition     = output.operator_configuration == join("\n", [output.configuration, module.worker[0].parking_toml, module.worker[0].operator_toml])
+    error_message = output.operator_configuration
+  }
+
+  assert {
     condition     = contains(keys(output.alarm_names), "worker-parked") && contains(keys(output.alarm_names), "worker-circuit-open-billing") && contains(keys(output.alarm_names), "dead-letters")
     error_message = jsonencode(output.alarm_names)
   }

@@ -84,7 +84,9 @@ class Runbook:
             variables = map("=".join, (rights[role] | exported).items())
             return shlex.join(["timeout", "60", "env", "-i", "USER=ann", *variables, f"{target}/debug/{program}"]) + ' "$@"'
 
-        self.functions += f'hookgate() {{ if [ "$1" = claims ]; then {run("hookgate", "claims")}; else {run("hookgate", "history")}; fi; }}\n'
+        roles = {"claims": "claims", "parked|destinations": "worker", "*": "history"}
+        cases = " ".join(f'{commands}) {run("hookgate", role)};;' for commands, role in roles.items())
+        self.functions += f'hookgate() {{ case "$1" in {cases} esac; }}\n'
         self.functions += f'hookgate-worker() {{ {run("hookgate-worker", "worker")}; }}\n'
 
     @staticmethod
@@ -163,6 +165,8 @@ def a_key_is_parked():
     alarms.expect(*PARKED)
     key = "acme.orders.ann"
     assert key in book.type("parked list")
+    released = "terraform output -raw worker_parked_configuration > released.toml; hookgate-worker parked list --config released.toml"
+    assert key in subprocess.check_output(["bash", "-ec", book.functions + released], text=True)
     assert "422 Unprocessable" in book.type('show --key "$KEY"\n', KEY=key)
     shop.answer = lambda event: 422 if event["id"] == "ann-3" else 204
     book.type("replay", code=1, KEY=key)
@@ -455,7 +459,6 @@ book = Runbook()
 workers = Service(aws, f"{target}/debug/hookgate-worker", f"http://127.0.0.1:{shop.server_port}", log.open("a"))
 alarms = Alarms(json.loads(Path(state).read_text()), workers)
 try:
-    book.type("worker.toml")
     book.type("hookgate.toml")
     workers.start()
     for title, drill in {

@@ -26,7 +26,7 @@ pub struct InitCommand {
     #[arg(long, value_name = "NAME", default_value = "github")]
     provider: String,
     /// Your application's URL, to which `hookgate serve` posts the events [default: none; the events stay in the queue
-    /// for hookgate-worker or an SQS client]
+    /// for an SQS client]
     #[arg(long, value_name = "URL")]
     to: Option<String>,
     /// The name of the first tenant, which is part of the webhook's URL

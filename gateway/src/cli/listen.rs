@@ -33,7 +33,7 @@ pub struct ListenCommand {
     /// Only events from this source [default: all]
     #[arg(value_name = "TENANT/SOURCE")]
     source: Option<String>,
-    /// Your application's URL; each event is sent as hookgate-worker would send it, but unsigned [default: only print
+    /// Your application's URL; each event is sent as the worker would send it, but unsigned [default: only print
     /// the events]
     #[arg(long, value_name = "URL")]
     to: Option<String>,

@@ -125,8 +125,8 @@ impl WorkerLocator for WorkerConfig {
                 let what = format!(
                     "error: there is no parking store in {}
 \
-                     hint: `hookgate serve` creates it when it starts with destinations; for a worker with its own \
-                     worker.toml, use `hookgate-worker parked`",
+                     hint: `hookgate serve` creates it when it starts with destinations; with Terraform, use the \
+                     output `operator_configuration`; for a worker with its own worker.toml, use `hookgate-worker parked`",
                     directory.display()
                 );
                 return Err((CONFIG, what));

@@ -35,13 +35,18 @@ output "payloads_url" {
   value       = module.hookgate.payloads_url
 }
 
+output "operator_configuration" {
+  description = "The hookgate.toml for the runbook's commands."
+  value       = module.hookgate.operator_configuration
+}
+
 output "worker_parked_configuration" {
   description = "The configuration for `hookgate-worker parked` and `replay`."
   value       = module.hookgate.worker_parked_configuration
 }
 
 output "worker_operator_policy" {
-  description = "IAM policy that an operator needs to run `hookgate-worker parked` and `replay`."
+  description = "IAM policy that an operator needs to run `hookgate parked`."
   value       = module.hookgate.worker_operator_policy
 }
 

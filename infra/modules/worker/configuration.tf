@@ -134,12 +134,16 @@ locals {
   # neither destinations nor databases. A database's `url` is required, so it gets a placeholder. The history keeps its
   # references, because `parked skip` and `parked drop` record there which events they remove. The payload store is
   # omitted, because only workers read and delete its objects.
-  parked_toml = join("\n", concat(
-    local.heads,
+  parked_toml = join("\n", concat(local.heads, local.parked_body))
+  parked_body = concat(
     [for name in local.databases_of.worker : "[databases.${name}]\nurl = \"postgres://unused@unused.invalid/unused\"\n"],
     [for name in local.destinations_of.worker : "[destinations.${name}]\n${join("\n", local.parked_lines[name])}\n"],
     local.tails,
-  ))
+  )
+
+  # `hookgate destinations pause` tries a local admin listener before the table. Without `admin_listen`, it would use the
+  # gateway's port, and could pause a destination of a development instance on the operator's machine instead.
+  operator_toml = join("\n", concat(["[worker]\nadmin_listen = ${jsonencode(local.sections.admin.listen)}\n"], local.parked_body))
 
   separate_tables = [
     for name, queue in var.separate_queues :

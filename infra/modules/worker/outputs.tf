@@ -8,6 +8,11 @@ output "parked_toml" {
   value       = local.parked_toml
 }
 
+output "operator_toml" {
+  description = "The destinations and routes without secrets. Append this and `parking_toml` to a gateway configuration that lacks them, for `hookgate parked`, and `destinations pause` and `resume`."
+  value       = local.operator_toml
+}
+
 output "shared_toml" {
   description = "The worker's sections for a configuration that it shares with the gateways, for `api.worker_toml` in modules/configuration."
   value       = local.shared_toml
@@ -59,7 +64,7 @@ output "task_policy" {
 }
 
 output "operator_policy" {
-  description = "IAM policy (JSON) that an operator needs to run `hookgate-worker parked`, `replay`, and `destinations pause` and `resume`."
+  description = "IAM policy (JSON) that an operator needs to run `hookgate parked`, and `destinations pause` and `resume`."
   value       = jsonencode({ Version = "2012-10-17", Statement = module.parking.statements })
 }
 

@@ -475,6 +475,10 @@ output "task_policy" {
   value = jsonencode({ Version = "2012-10-17", Statement = concat(module.claims.gateway_statements, module.queue.gateway_statements, module.fetched.gateway_statements, module.bucket.client.gateway_statements, module.history.client.task_statements) })
 }
 
+output "operator_configuration" {
+  value = join("\n", [module.configuration.toml, module.worker.parking_toml, module.worker.operator_toml])
+}
+
 output "worker_parked_configuration" {
   value = module.worker.parked_toml
 }
