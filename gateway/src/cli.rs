@@ -22,6 +22,8 @@ pub mod plugin;
 mod providers;
 mod queue;
 mod record;
+#[cfg(test)]
+mod reference;
 mod rejects;
 mod replay;
 mod routes;
