@@ -63,6 +63,25 @@ scenario('the overview counts deliveries, and each problem links to its fix', {}
   assert.deepEqual(audited, ['skip', 'resume', 'pause', 'test']);
 });
 
+scenario('the API and the console skip one item of a split event', {}, async ({ sample, page, signInAs, finds, sees, press }) => {
+  await sample.addTenant('acme');
+  await sample.api('PUT', 'tenants/acme/destinations/app', { url: `${sample.applicationUrl}/acme`, allow_private: true, transform: 'split', transform_options: { items: '/items' } });
+  sample.respond = (_, body) => [body.includes('bad') ? 422 : 200, ''];
+  await sample.send('acme', { customer: 'c', items: [{ n: 1 }, { bad: 2 }, { bad: 3 }, { n: 4 }] });
+  await signInAs();
+  const path = '/tenants/acme/parked/key?key=acme.orders.c';
+  await finds(path, 'item 2 of 4');
+  const { items } = await sample.api('POST', 'tenants/acme/parked', { action: 'skip', filter: { key: 'acme.orders.c' } });
+  assert.deepEqual(items[0].skipped_items, [{ destination: 'acme/app', number: 2, count: 4 }]);
+
+  await finds(path, 'item 3 of 4');
+  await page.getByText('Skip…').click();
+  await press('Skip the event');
+  await sees('the failed item was skipped');
+  await finds(path, 'This key is not parked');
+  assert.deepEqual(sample.accepted, ['/acme {"n":1}', '/acme {"n":4}']);
+});
+
 scenario('the live tail follows a search, whose results are replayed until the job is cancelled', {}, async ({ sample, page, signInAs, open, sees, follow, press, text }) => {
   await sample.addTenant('acme');
   await signInAs();
