@@ -52,8 +52,14 @@ type Figures = [f64; COLUMNS.len()];
 
 #[derive(Clone, Copy)]
 enum Server<'a> {
-    Hookgate { program: &'a str, history: bool },
-    Qhook { program: &'a str, journal: &'a str },
+    /// Without history, API and payload store.
+    Minimal(&'a str),
+    /// With the configuration that `hookgate init` writes.
+    Initialized(&'a str),
+    Qhook {
+        program: &'a str,
+        journal: &'a str,
+    },
     Relay,
 }
 
@@ -80,10 +86,12 @@ impl Server<'_> {
         let directory = tempfile::tempdir()?;
         let to = (work != Work::Accept).then_some(application.address);
         let program = match self {
-            Self::Hookgate { program, history } => {
-                let history = if history { "history = {}\n" } else { "" };
+            Self::Initialized(program) => {
+                Program::initialize(program, directory.path(), application.address)?
+            }
+            Self::Minimal(program) => {
                 let routes = to.map_or_else(String::new, |to| destination(&format!("http://{to}")));
-                let text = format!("{HEAD}{UNLIMITED}{history}[tenants.t]\n{SOURCE}{routes}");
+                let text = format!("{HEAD}{UNLIMITED}[tenants.t]\n{SOURCE}{routes}");
                 Program::serve(program, directory.path(), &text)?
             }
             Self::Qhook { program, journal } => {
@@ -130,9 +138,7 @@ impl Server<'_> {
         };
         let memory = program.mebibytes("VmHWM:")?;
         let lost = match self {
-            Self::Hookgate { history: true, .. } => {
-                float(metric(program, "hookgate_history_lost_total ").await?)
-            }
+            Self::Initialized(_) => float(metric(program, "hookgate_history_lost_total ").await?),
             _ => MISSING,
         };
         Ok([
@@ -181,21 +187,22 @@ async fn alternate<const N: usize>(
 #[tokio::main(flavor = "current_thread")]
 pub async fn measure(program: &str, peer: &str, rounds: u32, output: &Path) -> Result<()> {
     let [keyed, distinct] = [100, DISTINCT].map(|keys| Events::sign(SUPPLY, keys));
-    let [plain, recording] = [false, true].map(|history| Server::Hookgate { program, history });
+    let plain = Server::Minimal(program);
+    let initialized = Server::Initialized(program);
     let [wal, rollback] = ["WAL", "DELETE"].map(|journal| Server::Qhook {
         program: peer,
         journal,
     });
     let setups = [
         (
-            "Hookgate, history, 100 keys",
-            recording,
+            "Hookgate after init, 100 keys",
+            initialized,
             &keyed,
             Work::Latency,
         ),
         (
-            "Hookgate, history, distinct keys",
-            recording,
+            "Hookgate after init, distinct keys",
+            initialized,
             &distinct,
             Work::Latency,
         ),
@@ -257,10 +264,7 @@ fn ratios(results: &[Figures; 10]) -> Table<2> {
 #[tokio::main(flavor = "current_thread")]
 pub async fn compare(programs: [&str; 2], rounds: u32) -> Result<()> {
     let [keyed, distinct] = [100, DISTINCT].map(|keys| Events::sign(SUPPLY, keys));
-    let [old, new] = programs.map(|program| Server::Hookgate {
-        program,
-        history: false,
-    });
+    let [old, new] = programs.map(Server::Minimal);
     let mut table = Table::new(
         "work",
         [

@@ -50,6 +50,26 @@ impl Program {
         Self::start(program, "serve", &directory.join("hookgate.toml"), text)
     }
 
+    /// Starts `hookgate serve` with the files of `hookgate init`. Only the ports, and the source's name and secret, differ.
+    pub fn initialize(program: &str, directory: &Path, application: SocketAddr) -> Result<Self> {
+        let config = directory.join("hookgate.toml");
+        let output = Command::new(program)
+            .args(["init", "--provider", "github", "--tenant", "t", "--to"])
+            .arg(format!("http://{application}"))
+            .arg("--config")
+            .arg(&config)
+            .output()?;
+        if !output.status.success() {
+            return Err(String::from_utf8_lossy(&output.stderr).into());
+        }
+        std::fs::write(directory.join("github.key"), SECRET)?;
+        let mut text = std::fs::read_to_string(config)?.replace("sources.github", "sources.gh");
+        for port in [":8080", ":8081", ":8082"] {
+            text = text.replace(port, ":0");
+        }
+        Self::serve(program, directory, &text)
+    }
+
     /// Like [`Self::start`], with further environment variables.
     pub fn start_with(
         program: &str,

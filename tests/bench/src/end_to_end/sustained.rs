@@ -51,10 +51,7 @@ async fn sample(
 
 #[tokio::main(flavor = "current_thread")]
 pub async fn measure(program: &str, seconds: u32) -> Result<()> {
-    let server = Server::Hookgate {
-        program,
-        history: false,
-    };
+    let server = Server::Minimal(program);
     let events = Events::sign(SUPPLY, DISTINCT);
     let [rounds] = alternate(
         &[("the maximum rate", server, &events, Work::Deliver)],
