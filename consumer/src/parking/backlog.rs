@@ -7,6 +7,7 @@
 //! |---|---|
 //! | [`record`] | The stored key records and entries |
 //! | [`route_check`] | The part of a key record that says with which routes its entries agree |
+//! | [`mixed_fleet`] | The facts about handovers that release 0.3.0 has to obey or preserve |
 //! | [`store`] | The interface that each parking store implements |
 //! | [`key`] | The state transitions of one key at one destination |
 //! | [`writer`] | Combines concurrent writes into batches |
@@ -16,6 +17,7 @@
 //! `crate::work` decides when an event moves to the backlog, and delivers it from there.
 
 pub(crate) mod key;
+pub(crate) mod mixed_fleet;
 pub(crate) mod parked;
 pub(crate) mod record;
 pub(crate) mod route_check;

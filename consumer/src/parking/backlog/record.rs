@@ -21,9 +21,13 @@ pub(crate) const WITHOUT_ROUTE: &str = "no route sends this source's events to";
 /// The start of the error of a key that waits for entries which are parked at another destination.
 pub(crate) const BEHIND_PARKED: &str = "this event has to wait for the key's parked events at";
 
+/// The error of a key that release 0.3.0 has suspended; see [`BacklogEntry::mark_behind_handover`].
+pub(crate) const BEHIND_HANDOVER: &str = "this event arrived while earlier ones were moving here: \
+    a worker of a later release continues the key, and so does `parked retry`";
+
 /// Returns whether an error is that of a suspended key. The text marks it, because earlier releases would erase a field.
 pub(crate) fn is_suspension(error: &str) -> bool {
-    error.starts_with(WITHOUT_ROUTE) || error.starts_with(BEHIND_PARKED)
+    error.starts_with(WITHOUT_ROUTE) || error.starts_with(BEHIND_PARKED) || error == BEHIND_HANDOVER
 }
 
 /// Identifies the backlog of one ordering key at one destination.
@@ -161,7 +165,7 @@ impl EntryRoute {
 }
 
 /// States that a change of the routes has kept events from a destination, although their [`EntryRoute::others`] name it.
-/// Only releases up to 0.3.0 add departures.
+/// Only releases up to 0.3.0 add departures, apart from the one in [`super::mixed_fleet`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Departure {
     pub destination: String,
@@ -319,6 +323,9 @@ impl BacklogEntry {
         let (head, body) = crate::parking::split_body(bytes)?;
         let mut entry: Self = serde_json::from_slice(head)?;
         body.clone_into(&mut entry.event.body);
+        entry
+            .failed
+            .take_if(|failed| failed.error == BEHIND_HANDOVER);
         Ok(entry)
     }
 }

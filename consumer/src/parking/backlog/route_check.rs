@@ -1,7 +1,7 @@
 //! The part of a key record that says with which routes its entries agree.
 //!
 //! It saves reading the entries: only after a change of the routes are they *reviewed* for handovers. Losing it, as when an
-//! earlier release writes the record, costs another review and may repeat a copy.
+//! earlier release writes the record, costs another review.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -170,6 +170,11 @@ impl RouteCheck {
             number,
             insertion: self.insertion,
         }
+    }
+
+    /// Returns whether an event has been added where a review may have passed already. An erased check knows of none.
+    pub(super) fn has_insertion_since(&self, ticket: ReviewTicket) -> bool {
+        self.insertion != ticket.insertion && self.insertion != 0
     }
 
     /// Records the result of a review of the backlog of `own`, unless the entries may have changed behind it.

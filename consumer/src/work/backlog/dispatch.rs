@@ -130,6 +130,7 @@ struct Dispatch<'a, D, P, H> {
     message: &'a Arc<(Message, InputCache)>,
     received: &'a Received<'a>,
     routed: &'a FilterResult<'a>,
+    records: &'a [KeyRecord],
     hold: &'a H,
     /// Held while the progress record is written, because each write replaces the whole record.
     progress: Mutex<DispatchProgress>,
@@ -183,6 +184,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             message: &message,
             received: &received,
             routed: &routed,
+            records: &lookup.records,
             hold,
             progress: Mutex::new(DispatchProgress {
                 done: lookup.done.clone(),
@@ -383,7 +385,7 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
             received: self.received,
             routed: self.routed,
         };
-        let mut new = routed.entry(&event, target.destination, reason);
+        let mut new = routed.entry_after(self.records, &event, target.destination, reason);
         let id = BacklogId::new(self.event.group(), target.destination);
         let mut key = runtime.backlog.key(id, target.record.cloned());
         self.check_enabled(target)?;

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use hookgate_message::Received;
 
+use super::route_rules::RouteRules;
 use crate::clock::wall_ms;
 use crate::destination::Deliver;
 use crate::event::Event;
@@ -37,6 +38,29 @@ pub(super) fn held_progress_key(event: &Event) -> String {
 }
 
 impl<D: Deliver> RoutedEvent<'_, D> {
+    /// Like [`Self::entry`], for an event that comes after those in the key's `records`.
+    pub fn entry_after(
+        &self,
+        records: &[KeyRecord],
+        kept: &Event,
+        destination: &str,
+        reason: AddReason,
+    ) -> NewEntry {
+        let mut new = self.entry(kept, destination, reason);
+        let mut others = records
+            .iter()
+            .filter(|record| record.id.destination != destination)
+            .peekable();
+        if let Some(rules) = others
+            .peek()
+            .map(|record| RouteRules::new(self.routing, record))
+            && others.any(|record| rules.is_moving_to(record, destination))
+        {
+            new.entry.mark_behind_handover();
+        }
+        new
+    }
+
     /// Returns the entry for one destination. `kept` is the event as the store must hold it.
     pub fn entry(&self, kept: &Event, destination: &str, reason: AddReason) -> NewEntry {
         let Self {

@@ -10,6 +10,7 @@ use super::route_rules::{Handover, RouteRules};
 use crate::clock::wall_ms;
 use crate::destination::Deliver;
 use crate::parking::backlog::key::{KeyBacklog, Release};
+use crate::parking::backlog::mixed_fleet::CopiedRange;
 use crate::parking::backlog::record::{BacklogId, BacklogState, KeyRecord, PlacedEntry};
 use crate::parking::backlog::route_check::ReviewResult;
 use crate::parking::backlog::store::after_position;
@@ -94,7 +95,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             }
             reviewed.insert(record.id.clone(), (rules.routes.digest, entries.from));
         }
-        key.end_review(ticket, &rules.routes, &result).await?;
+        key.end_review(ticket, &rules.routes, &result, None).await?;
         Ok(result.pending.contains(destination))
     }
 
@@ -137,6 +138,8 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         };
         let name = &*record.id.destination;
         let mut has_gap = false;
+        let mut has_copied = false;
+        let mut range = CopiedRange::new(&rules.routes);
         let mut result = ReviewResult::default();
         let mut entries = EntryCursor::new(&record);
         while let Some(entry) = entries.next(key).await? {
@@ -149,6 +152,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             if !is_current || is_stopped || !key.keep_lease().await? {
                 return Ok(false);
             }
+            range.include(&entry);
             let Some(handover) = rules.handover(&record, &entry) else {
                 has_gap |= !rules.is_matched(&entry.entry.route, name)
                     && !record.check.is_copied(&rules.routes, &entry.position);
@@ -162,6 +166,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             }
             failpoint::here(failpoint::AFTER_REROUTE);
             let Some(reason) = handover.removal else {
+                has_copied = true;
                 if !has_gap {
                     result.copied = Some(entry.position);
                 }
@@ -173,13 +178,14 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         if !key.is_leased() {
             return Ok(key.record().is_none());
         }
-        if result.copied.is_some() {
+        if has_copied {
             tracing::warn!(
                 target: LOG_TARGET, key = record.id.key, destination = name,
                 "this worker did not see the routes change: waiting events were copied to their new destinations, and also stay"
             );
         }
-        key.end_review(ticket, &rules.routes, &result).await?;
+        key.end_review(ticket, &rules.routes, &result, has_copied.then_some(&range))
+            .await?;
         Ok(true)
     }
 

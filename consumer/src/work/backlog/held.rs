@@ -40,18 +40,18 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             let Ok(kept) = self.work.keep(event).await else {
                 return Ok(EntryResult::Kept(Release::Later(REST, None)));
             };
-            let mut new = RoutedEvent {
-                routing,
-                received,
-                routed,
-            }
-            .entry(&kept, name, inherited_reason(record));
             let mut key = self
                 .runtime
                 .backlog
                 .key(BacklogId::new(&record.id.key, name), None);
             done.push(name.to_owned());
-            key.refresh().await?;
+            let records = key.refresh_all().await?;
+            let mut new = RoutedEvent {
+                routing,
+                received,
+                routed,
+            }
+            .entry_after(&records, &kept, name, inherited_reason(record));
             key.add_with_progress(&mut new, Some((&progress, &done)))
                 .await?;
             self.work.telemetry.history.waiting(event, name, false);

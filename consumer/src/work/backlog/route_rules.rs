@@ -100,6 +100,16 @@ impl<'a, D: Deliver> RouteRules<'a, D> {
             && self.may_go_to(record, |name| name == destination)
     }
 
+    /// Like [`Self::may_precede`], but only if a type that the record lists now goes to `destination` instead.
+    pub fn is_moving_to(&self, record: &KeyRecord, destination: &str) -> bool {
+        self.may_precede(record, destination)
+            && record.routes().any(|route| {
+                !self.is_matched(route, &record.id.destination)
+                    && self.is_matched(route, destination)
+                    && !record.served(route).contains(&destination)
+            })
+    }
+
     /// Returns whether a record must be dealt with before `destination` gets an event of the key.
     pub fn blocks(&self, record: &KeyRecord, destination: &str) -> bool {
         if record.id.destination == destination {
@@ -149,7 +159,9 @@ impl<'a, D: Deliver> RouteRules<'a, D> {
         // An earlier review has made the copies, or has seen that none are needed.
         if !found.is_certain && (!route.may_stand_for_others() || self.is_matched(route, own)) {
             let is_settled = |name| record.check.is_settled(&self.routes, name);
-            let is_done = is_settled(own) || record.check.is_copied(&self.routes, &placed.position);
+            let is_done = is_settled(own)
+                || record.check.is_copied(&self.routes, &placed.position)
+                || record.is_in_copied_range(&self.routes, placed);
             found
                 .successors
                 .retain(|name| !is_done && !is_settled(name));

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::KeyBacklog;
 use crate::clock::{milliseconds, wall_ms};
+use crate::parking::backlog::mixed_fleet::CopiedRange;
 use crate::parking::backlog::record::{BacklogState, KeyRecord};
 use crate::parking::backlog::route_check::{ReviewResult, ReviewTicket, SourceRoutes};
 use crate::parking::{ParkingError, lease_duration};
@@ -68,8 +69,12 @@ impl KeyBacklog {
         ticket: ReviewTicket,
         routes: &SourceRoutes<'_>,
         result: &ReviewResult,
+        copied: Option<&CopiedRange>,
     ) -> Result<(), ParkingError> {
         let end = |key: &Self, record: &mut KeyRecord| {
+            if copied.is_some() && !record.check.has_insertion_since(ticket) {
+                record.set_copied_range(copied);
+            }
             record
                 .check
                 .end_review(ticket, routes, &key.id.destination, result);

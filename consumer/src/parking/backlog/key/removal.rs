@@ -1,0 +1,136 @@
+//! The transitions that remove entries.
+
+use super::{KeyBacklog, RemovalReason, set_state};
+use crate::clock::wall_ms;
+use crate::parking::ParkingError;
+use crate::parking::backlog::record::{BacklogState, KeyRecord, PlacedEntry, RetryRate};
+use crate::parking::backlog::store::{KeyChange, after_position};
+
+const LOG_TARGET: &str = "hookgate_consumer::work";
+
+/// The maximum number of entries that one write removes. A DynamoDB transaction has at most 100 items, and an entry at
+/// most four.
+const MAX_REMOVED: usize = 20;
+
+/// The total size of the removed entries, in bytes, at which a write is full. A DynamoDB transaction is limited to 4 MB.
+const MAX_REMOVED_BYTES: usize = 2 << 20;
+
+impl KeyBacklog {
+    /// Removes an entry. Without the lease, does so only if it was delivered. With `continues_in`, keeps the lease if the key
+    /// is still in that state, and returns the new first entry if there is one. Otherwise releases the lease.
+    pub async fn remove(
+        &mut self,
+        entry: &PlacedEntry,
+        reason: RemovalReason,
+        continues_in: Option<BacklogState>,
+    ) -> Result<Option<PlacedEntry>, ParkingError> {
+        let (position, size) = (&*entry.position, entry.size);
+        while let Some(mut record) = self
+            .corrected()
+            .filter(|_| reason == RemovalReason::Delivered || self.is_leased())
+        {
+            let (now, is_first) = (wall_ms(), record.first == position);
+            let is_stored = is_first
+                || self
+                    .entry_from(position)
+                    .await?
+                    .is_some_and(|found| found.position == position);
+            let removed = Vec::from_iter(is_stored.then(|| (position.to_owned(), size)));
+            let continues = self.is_leased() && is_stored && continues_in == Some(record.state);
+            if continues {
+                self.grant_lease(&mut record, now);
+            } else if self.is_leased() {
+                (record.lease, record.due) = (None, now);
+            }
+            if let Some(next) = self.remove_from(record, removed, reason).await? {
+                return Ok(next.filter(|_| continues));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Removes stored entries and writes `record` with its new count. Returns `None` after a conflict, and otherwise the
+    /// new first entry if the first one has changed. No other function removes entries.
+    async fn remove_from(
+        &mut self,
+        mut record: KeyRecord,
+        remove: Vec<(String, usize)>,
+        reason: RemovalReason,
+    ) -> Result<Option<Option<PlacedEntry>>, ParkingError> {
+        let is_removed = |position: &str| remove.iter().any(|(removed, _)| removed == position);
+        let mut next = None;
+        record.events = record.events.saturating_sub(remove.len() as u64);
+        record.failure.take_if(|(position, _)| is_removed(position));
+        while record.events > 0 && is_removed(&record.first) {
+            let Some(found) = self.entry_from(&after_position(&record.first)).await? else {
+                self.refresh().await?;
+                return match self
+                    .record
+                    .as_ref()
+                    .is_some_and(|stored| stored.version == record.version)
+                {
+                    true => Err(self.missing_entry()),
+                    false => Ok(None),
+                };
+            };
+            (record.oldest, record.interrupted) = (found.entry.added_at.min(record.written_at), 0);
+            record.first.clone_from(&found.position);
+            next = Some(found);
+        }
+        tracing::trace!(target: LOG_TARGET, id = ?self.id, ?remove, ?reason, "removing entries");
+        let change = KeyChange {
+            remove,
+            ..self.change((record.events > 0).then_some(record))
+        };
+        Ok(self.apply(change, None).await?.then_some(next))
+    }
+
+    /// Applies an operator's change to a key that is parked or being retried: removes the entries at `positions`, and
+    /// then sets the state. A worker that has the lease keeps it.
+    pub async fn change_parked(
+        &mut self,
+        mut positions: &[String],
+        state: BacklogState,
+        rate: RetryRate,
+        retried_at: Option<u64>,
+    ) -> Result<(), ParkingError> {
+        while let Some(mut record) = self.corrected().filter(|record| !record.is_waiting()) {
+            let (mut remove, mut bytes, mut examined) = (Vec::new(), 0, 0);
+            while examined < positions.len()
+                && remove.len() < MAX_REMOVED
+                && bytes < MAX_REMOVED_BYTES
+            {
+                let position = &positions[examined];
+                examined += 1;
+                if let Some(found) = self
+                    .entry_from(position)
+                    .await?
+                    .filter(|found| found.position == *position)
+                {
+                    bytes += found.size;
+                    remove.push((found.position, found.size));
+                }
+            }
+            // Until the last removal, a retry could deliver the entries that are about to be removed.
+            let is_last = examined == positions.len();
+            set_state(
+                &mut record,
+                if is_last { state } else { BacklogState::Parked },
+                rate,
+                wall_ms(),
+            );
+            record.retried_at = retried_at;
+            if self
+                .remove_from(record, remove, RemovalReason::DroppedByOperator)
+                .await?
+                .is_some()
+            {
+                positions = &positions[examined..];
+                if is_last {
+                    break;
+                }
+            }
+        }
+        Ok(())
+    }
+}
