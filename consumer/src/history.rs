@@ -95,6 +95,15 @@ impl WorkerHistory {
         );
     }
 
+    pub fn dropped_at(&self, event: &Event, destination: &str) {
+        self.step(
+            event,
+            StepKind::Dropped,
+            destination,
+            "the current routes give it no further destination",
+        );
+    }
+
     pub fn dropped_by_routes(&self, event: &Event) {
         self.step(
             event,

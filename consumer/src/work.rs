@@ -22,6 +22,7 @@ mod sequence;
 pub(crate) mod tenants;
 #[cfg(test)]
 pub(crate) mod testing;
+pub(crate) mod unrouted;
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hookgate_message::MAX_MESSAGE;
-use tokio::sync::mpsc;
+use tokio::sync::{Mutex, mpsc};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
@@ -24,6 +24,7 @@ use crate::parking::{KEYS_PAGE, KeyState, Parking, ParkingError, lease_duration}
 use crate::telemetry::Telemetry;
 use crate::work::backlog::scheduler::DrainReason;
 use crate::work::rate::RateSchedule;
+use crate::work::unrouted::ParkingCauses;
 use crate::work::{WorkError, WorkLease};
 use queues::RetryQueues;
 
@@ -78,8 +79,9 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         };
         let look = async {
             let backlog = self.work.backlog.as_ref();
+            let mut causes = ParkingCauses::default();
             loop {
-                if let Err(error) = self.look(&found).await {
+                if let Err(error) = self.look(&found, &mut causes).await {
                     if let Some(line) = self.work.telemetry.parking_line("keys") {
                         tracing::error!(%error, left_out = line.left_out, "parked keys cannot be read");
                     }
@@ -117,16 +119,22 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
 
     /// Scans all parked keys, sends those that can continue to `found`, and updates the parking metrics. The destination
     /// is empty for a key that is parked for all destinations.
-    async fn look(&self, found: &mpsc::Sender<BacklogId>) -> Result<(), ParkingError> {
+    async fn look(
+        &self,
+        found: &mpsc::Sender<BacklogId>,
+        causes: &mut ParkingCauses,
+    ) -> Result<(), ParkingError> {
         let parked = ParkedView::new(&*self.work.parking, ParkedScope::Everything);
         let backlog = self.work.backlog_worker();
         let backlog = backlog.as_ref();
+        let stopped = &Mutex::new(Vec::new());
         let totals = parked.survey(|group, parts| async move {
-            if parts
-                .for_all
-                .is_some_and(|key| key.state == KeyState::Retry)
-            {
-                let _ = found.send(BacklogId::new(&group, "")).await;
+            match parts.for_all {
+                Some(key) if key.state == KeyState::Retry => {
+                    let _ = found.send(BacklogId::new(&group, "")).await;
+                }
+                Some(key) => stopped.lock().await.push((group, key.since)),
+                None => {}
             }
             for record in &parts.records {
                 if record.state == BacklogState::Retry
@@ -137,7 +145,8 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
             }
         });
         self.work.telemetry.parked(totals.await?, wall_ms());
-        Ok(())
+        let stopped = std::mem::take(&mut *stopped.lock().await);
+        Box::pin(self.work.resume_unrouted(stopped, causes)).await
     }
 
     /// Retries a key's events in order, for as long as this worker holds the lease on the key.

@@ -9,7 +9,7 @@ use super::{Processor, WorkError, WorkLease};
 use crate::destination::Deliver;
 use crate::event::Event;
 use crate::parking::backlog::record::{EntryRoute, WITHOUT_ROUTE};
-use crate::parking::{FailureRecord, Parking, is_finished};
+use crate::parking::{FailureRecord, ParkedEvent, Parking, is_finished};
 use crate::reshape::input::InputCache;
 use crate::reshape::script::Script;
 use crate::routing::filter::decide;
@@ -65,12 +65,37 @@ pub(super) fn unrouted_message(destination: &str) -> String {
     format!("{WITHOUT_ROUTE} `{destination}` any more")
 }
 
+/// Returns the failure of an event that is owed to a destination without a route, and to `others`. The text lists them all,
+/// because every implementation of [`Parking`] preserves it.
+fn unrouted_failure(destination: &str, others: &[String]) -> FailureRecord {
+    let mut error = unrouted_message(destination);
+    if !others.is_empty() {
+        error = format!(
+            "{error}, and this one also waits for `{}`",
+            others.join("`, `")
+        );
+    }
+    error += ": the key continues when the routes return, or after `parked retry` with a route to a new destination or with \
+        `to = []`";
+    unattempted_at(destination, error)
+}
+
+/// Returns all destinations of an [`unrouted_failure`], or nothing if the event is parked for another reason.
+pub(super) fn owed_destinations(parked: &ParkedEvent) -> Vec<&str> {
+    let error = parked.failed.as_ref().map(|failed| &failed.error);
+    let parts = error.and_then(|error| error.strip_prefix(WITHOUT_ROUTE)?.split_once(": "));
+    let (list, _) = parts.unwrap_or_default();
+    list.split('`').skip(1).step_by(2).collect()
+}
+
 impl<D: Deliver, P: Parking> Processor<D, P> {
-    /// Delivers an event to each of its destinations that is not listed in `done`.
+    /// Delivers an event to each of its destinations that is not listed in `done`. Earlier routes have selected the
+    /// destinations `pending`.
     pub(super) async fn deliver(
         &self,
         event: &Event,
         mut done: Vec<String>,
+        mut pending: Vec<String>,
         origin: Origin,
         hold: &impl WorkLease,
     ) -> Result<DeliveryResult, WorkError> {
@@ -86,7 +111,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
             Ok(received) => received,
             Err(error) => return Ok(DeliveryResult::Dead(unattempted(error.to_string()), done)),
         };
-        let (mut pending, mut is_noted) = (Vec::new(), false);
+        let mut is_noted = false;
         let (cache, mut is_filtered) = (InputCache::default(), false);
         let filters = self.filters_by_destination(&received);
         'routing: loop {
@@ -195,9 +220,11 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         pending: &mut Vec<String>,
     ) -> Result<u64, FailureRecord> {
         let routing = self.routing.load();
-        let matched = routing
-            .route(received)
-            .ok_or_else(|| unattempted(NO_ROUTE.into()))?;
+        let matched = match routing.route(received) {
+            None if pending.is_empty() => return Err(unattempted(NO_ROUTE.into())),
+            matched => matched.unwrap_or_default(),
+        };
+        let mut unrouted = Vec::new();
         pending.retain(|name| !matched.contains(&name.as_str()));
         for name in std::mem::take(pending) {
             let exists = routing.get(&name).is_some();
@@ -209,9 +236,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
                     .source_routes(received.tenant, received.source)
                     .names(&name)
             {
-                let error =
-                    unrouted_message(&name) + ": restore the route before you retry the key";
-                return Err(unattempted_at(&name, error));
+                unrouted.push(name);
             } else {
                 pending.push(name);
             }
@@ -222,6 +247,9 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
                 .filter(|name| !done.iter().any(|done| done == name))
                 .map(str::to_owned),
         );
-        Ok(routing.version)
+        match unrouted.split_first() {
+            Some((name, rest)) => Err(unrouted_failure(name, &[rest, pending].concat())),
+            None => Ok(routing.version),
+        }
     }
 }

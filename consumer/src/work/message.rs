@@ -79,7 +79,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         }
         let delivered = match last_receive {
             Some(failed) if !is_finished(&lookup.done) => DeliveryResult::Dead(failed, lookup.done),
-            _ => Box::pin(self.deliver(event, lookup.done, origin, &**hold)).await?,
+            _ => Box::pin(self.deliver(event, lookup.done, Vec::new(), origin, &**hold)).await?,
         };
         match delivered {
             DeliveryResult::Done {

@@ -9,7 +9,7 @@ use hookgate_payloads::PayloadError;
 
 use super::attempts::Origin;
 use super::backlog::dispatch::DispatchMode;
-use super::delivery::{DeliveryResult, unattempted};
+use super::delivery::{DeliveryResult, owed_destinations, unattempted};
 use super::{Processor, WorkError, WorkLease, report_failed_again};
 use crate::destination::Deliver;
 use crate::event::Event;
@@ -17,6 +17,7 @@ use crate::failpoint;
 use crate::parking::backlog::key::AddReason;
 use crate::parking::backlog::record::RetryRate;
 use crate::parking::{FailureRecord, ParkedEvent, Parking, is_finished};
+use crate::routing::changes::without;
 
 impl<D: Deliver, P: Parking> Processor<D, P> {
     /// Retries a parked event. Returns whether to continue with the key's next event.
@@ -39,7 +40,8 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         if let Some(at) = Box::pin(self.hold_or_discard(event, &lookup, hold)).await? {
             return self.unpark(&parked, &at, false, &**hold).await;
         }
-        let is_enabled = self.is_backlog_enabled();
+        let owed = self.still_owed(&parked, &lookup.done, rate);
+        let is_enabled = self.is_backlog_enabled() && owed.is_empty();
         if let Some(worker) = self.backlog_worker().filter(|_| !is_finished(&lookup.done)) {
             let mode = if is_enabled {
                 DispatchMode::Add(AddReason::Retry(rate, parked.failed.clone()))
@@ -53,11 +55,12 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
                         .await;
                 }
                 Ok(progress) => lookup.done = progress.done,
+                Err(_) if !owed.is_empty() => {}
                 Err(failed) => return self.fail_again(parked, failed, lookup.done, &**hold).await,
             }
         }
         match self
-            .deliver(event, lookup.done, Origin::Replay, &**hold)
+            .deliver(event, lookup.done, owed, Origin::Replay, &**hold)
             .await?
         {
             DeliveryResult::Done {
@@ -83,8 +86,21 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
     ) -> Result<bool, WorkError> {
         let (event, history) = (&parked.event, &self.telemetry.history);
         let failed_at = parked.failed.as_ref().map(|failed| &failed.destination);
-        if let Some(name) = failed_at.filter(|name| !name.is_empty() && !at.contains(name)) {
+        let owed = owed_destinations(parked);
+        if owed.is_empty()
+            && let Some(name) = failed_at.filter(|name| !name.is_empty() && !at.contains(name))
+        {
             history.rerouted(event, name);
+        }
+        for name in without(&owed, at) {
+            if at
+                .iter()
+                .any(|new| !parked.done.contains(new) && !owed.contains(&new.as_str()))
+            {
+                history.rerouted(event, name);
+            } else {
+                history.dropped_at(event, name);
+            }
         }
         if at.is_empty() && !is_filtered {
             history.dropped_by_routes(event);

@@ -135,25 +135,26 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
     /// Records why a destination is no longer owed an event.
     fn record_removal(&self, event: &Event, destination: &str, reason: RemovalReason) {
         let telemetry = &self.work.telemetry;
-        let (kind, detail) = match reason {
+        let history = &telemetry.history;
+        match reason {
             // The attempt and the command have their own steps. A deleted tenant has no history.
             RemovalReason::Delivered
             | RemovalReason::DroppedByOperator
-            | RemovalReason::TenantDeleted => return,
+            | RemovalReason::TenantDeleted => {}
             RemovalReason::Filtered => {
                 if let Ok(received) = Received::read_unresolved(&event.message) {
                     telemetry.filtered(&received, &[destination]);
                 }
-                return;
             }
-            RemovalReason::HandedOver => return telemetry.history.rerouted(event, destination),
-            RemovalReason::Routed => (StepKind::Rerouted, "the tenant is active again"),
-            RemovalReason::DroppedByRoutes => (
-                StepKind::Dropped,
-                "the current routes give it no further destination",
+            RemovalReason::HandedOver => history.rerouted(event, destination),
+            RemovalReason::Routed => history.step(
+                event,
+                StepKind::Rerouted,
+                destination,
+                "the tenant is active again",
             ),
-        };
-        telemetry.history.step(event, kind, destination, detail);
+            RemovalReason::DroppedByRoutes => history.dropped_at(event, destination),
+        }
     }
 
     /// Removes an entry and its data, retrying until the worker stops. A worker removes entries nowhere else. See

@@ -1,6 +1,7 @@
 //! Tests how the entries of a backlog follow changes of the routes.
 
 mod upgrade;
+mod without_backlog;
 
 use super::*;
 use crate::guard;
@@ -204,27 +205,6 @@ async fn a_backlog_without_a_route_is_parked_until_the_route_returns() {
         })
         .await;
     assert_eq!([fleet.seen("a"), fleet.seen("b")], [["e0", "e1", "e2"]; 2]);
-}
-
-#[tokio::test(start_paused = true)]
-async fn without_a_backlog_an_event_whose_route_is_deleted_is_parked() {
-    let mut fleet = Fleet::new([("a", ms(1)), ("b", ms(1))]);
-    fleet.rig.has_backlog = false;
-    fleet.fail("b", &["e0"]);
-    fleet.send("a+b", "e", "e0");
-    fleet
-        .during(async |work| {
-            sleep(seconds(10)).await;
-            fleet.reload(work, all_to("a"));
-            fleet.destinations["b"].heal();
-            sleep(seconds(10)).await;
-            assert_eq!(fleet.rig.amount().await.events, 1);
-            fleet.reload(work, all_to("a+b"));
-            asked(&*fleet.rig.parking, CommandKind::Retry, None).await;
-            sleep(seconds(10)).await;
-        })
-        .await;
-    assert_eq!([fleet.seen("a"), fleet.seen("b")], [["e0"]; 2]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,0 +1,85 @@
+//! Tests routes that are deleted while an event waits in a worker without a backlog.
+
+use super::*;
+use crate::work::unrouted::ParkingCauses;
+
+/// Sends two events of one key to `a` and `b`. While the first waits for `a`, takes `steps`: routes, `retry`, `none` for no
+/// routes, `drop` for `to = []`, or `returns` for routes that last only until the key is marked for retry.
+/// Returns the events of `a`, `b` and `c`, and the number of parked events.
+async fn outcome(steps: &str) -> ([String; 3], u64) {
+    let names = ["a", "b", "c"];
+    let mut fleet = Fleet::new(names.map(|name| (name, ms(1))));
+    fleet.rig.has_backlog = false;
+    fleet.fail("a", &["e0"]);
+    for id in numbered("e", 2) {
+        fleet.send("a+b", "e", &id);
+    }
+    fleet
+        .during(async |work| {
+            sleep(seconds(10)).await;
+            for step in steps.split(' ') {
+                match step {
+                    "retry" => drop(asked(&*fleet.rig.parking, CommandKind::Retry, None).await),
+                    "returns" => {
+                        fleet.reload(work, all_to("a+b"));
+                        let keys = vec![("e".to_owned(), 0)];
+                        work.resume_unrouted(keys, &mut ParkingCauses::default())
+                            .await
+                            .unwrap();
+                        continue;
+                    }
+                    "none" => fleet.reload(work, Vec::new()),
+                    "drop" => fleet.reload(
+                        work,
+                        vec![Route {
+                            to: Vec::new(),
+                            ..Route::all_to("")
+                        }],
+                    ),
+                    names => fleet.reload(work, all_to(names)),
+                }
+                fleet.destinations["a"].heal();
+                sleep(seconds(10)).await;
+            }
+        })
+        .await;
+    let seen = names.map(|name| fleet.seen(name).join(" "));
+    (seen, fleet.rig.amount().await.events)
+}
+
+async fn assert_outcome(steps: &str, seen: [&str; 3], parked: u64) {
+    assert_eq!(
+        outcome(steps).await,
+        (seen.map(str::to_owned), parked),
+        "{steps}"
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_key_continues_when_the_routes_return() {
+    for steps in ["b a+b", "none a+b", "none a a+b", "none b a+b"] {
+        assert_outcome(steps, ["e0 e1", "e0 e1", ""], 0).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_retry_without_the_route_leaves_no_destination_out() {
+    assert_outcome("b retry", ["", "", ""], 2).await;
+    for steps in ["b retry a+b", "none retry a+b"] {
+        assert_outcome(steps, ["e0 e1", "e0 e1", ""], 0).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_retry_moves_or_drops_the_event() {
+    assert_outcome("b b+c", ["", "", ""], 2).await;
+    assert_outcome("b b+c retry", ["", "e0 e1", "e0 e1"], 0).await;
+    assert_outcome("none c a+c", ["", "", ""], 2).await;
+    assert_outcome("b drop", ["", "", ""], 2).await;
+    assert_outcome("b drop retry", ["", "", ""], 0).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_retry_that_a_worker_started_drops_nothing_under_other_routes() {
+    assert_outcome("b returns drop", ["", "", ""], 2).await;
+}
