@@ -42,7 +42,7 @@ impl AwaitedRoutes {
     }
 }
 
-/// What each parked key waits for, by its name and the time of its parking. It saves reading the keys in every round.
+/// Caches the awaited routes by key and parking time, so that a poll does not read every parked key's first event.
 #[derive(Default)]
 pub(crate) struct ParkingCauses(HashMap<(String, u64), Option<AwaitedRoutes>>);
 
