@@ -2,11 +2,15 @@
 //!
 //! A bare number is rejected with a hint that shows the likely unit.
 
+mod rate;
+
 use std::fmt;
 use std::time::Duration;
 
 use bytesize::ByteSize;
 use serde::de::{Deserialize, Deserializer, Error, Visitor};
+
+pub use rate::EventRate;
 
 /// The longest accepted duration, about 1000 years. The limit prevents overflow when a duration is added to the current
 /// time.

@@ -1,0 +1,56 @@
+//! Parses a rate of events, such as `100` or `600/m`.
+
+use std::str::FromStr;
+use std::time::Duration;
+
+use serde::{Deserialize, Deserializer, de};
+
+use super::parse_duration;
+
+/// A number of events per period of time.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct EventRate {
+    /// The number of events, from 0 to `u32::MAX`.
+    pub events: f64,
+    /// The period, which is greater than zero.
+    pub period: Duration,
+}
+
+impl EventRate {
+    /// Parses a number of events per second, or a number with a period, such as `600/m` or `30 per 10 minutes`.
+    ///
+    /// The period ignores case, so `M` means minutes here, unlike in a duration. Released configurations rely on that.
+    pub fn parse(text: &str) -> Option<Self> {
+        let text = text.to_ascii_lowercase().replace(" per ", "/");
+        let (events, period) = text.split_once('/').unwrap_or((&text, "s"));
+        let events = events.trim().parse().ok()?;
+        let period = parse_duration(period).or_else(|| parse_duration(&format!("1{period}")))?;
+        let is_valid = (0.0..=f64::from(u32::MAX)).contains(&events) && !period.is_zero();
+        is_valid.then_some(Self { events, period })
+    }
+
+    /// Returns the average number of events per second.
+    pub fn per_second(self) -> f64 {
+        self.events / self.period.as_secs_f64()
+    }
+}
+
+impl FromStr for EventRate {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        Self::parse(text)
+            .ok_or("write a number of events per second, such as 100, or a rate such as \"600/m\"")
+    }
+}
+
+impl<'de> Deserialize<'de> for EventRate {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        let value = toml::Value::deserialize(from)?;
+        let text = value
+            .as_str()
+            .map_or_else(|| value.to_string(), str::to_owned);
+        text.parse()
+            .map_err(|hint| de::Error::custom(format!("{value} is not a rate\nhint: {hint}")))
+    }
+}
