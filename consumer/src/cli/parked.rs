@@ -9,6 +9,7 @@ use std::io::Write;
 use std::num::NonZeroUsize;
 
 use clap::{Args, Subcommand};
+use hookgate_config::units::{Moment, Period, flag};
 use hookgate_message::escape;
 
 use super::source::WorkerLocator;
@@ -129,8 +130,8 @@ pub struct ChangeArgs<L: WorkerLocator> {
 pub struct RetryArgs<L: WorkerLocator> {
     #[command(flatten)]
     change: ChangeArgs<L>,
-    /// The maximum number of events per second for each key; 0 for no limit
-    #[arg(long, default_value_t = 0)]
+    /// The maximum number of events per second for each key, or a rate such as 600/m; 0 for no limit
+    #[arg(long, default_value_t = 0, value_parser = flag::rate)]
     rate: u32,
 }
 
@@ -150,6 +151,26 @@ pub fn operator(who: Option<&str>) -> String {
     who.unwrap_or_else(|| "unknown".into())
 }
 
+impl Selection {
+    /// Returns the filter for a command, and warns if its period is empty.
+    fn filter_for(&self, what: CommandKind) -> KeyFilter {
+        let KeyFilter { since, until, .. } = self.filter;
+        let period = match what {
+            // A script may rely on equal dates removing nothing.
+            CommandKind::Skip | CommandKind::Drop => Period { since, until },
+            _ => Period::new(
+                since.map(Moment::day_or_exact),
+                until.map(Moment::day_or_exact),
+            ),
+        };
+        flag::warn(period.warning());
+        KeyFilter {
+            until: period.until,
+            ..self.filter.clone()
+        }
+    }
+}
+
 impl<L: WorkerLocator> ViewArgs<L> {
     fn command(&self, what: CommandKind, keys: usize, events: Option<NonZeroUsize>) -> Command {
         let or = |given: Option<NonZeroUsize>, page| {
@@ -158,8 +179,8 @@ impl<L: WorkerLocator> ViewArgs<L> {
                 .or((!self.common.json).then_some(page))
         };
         Command {
+            which: self.which.filter_for(what),
             what,
-            which: self.which.filter.clone(),
             id: self.id.clone(),
             after: self.after.clone(),
             limit: or(self.limit, keys),
@@ -186,8 +207,8 @@ impl<L: WorkerLocator> ChangeArgs<L> {
             ));
         }
         Ok(Command {
+            which: self.which.filter_for(what),
             what,
-            which: self.which.filter.clone(),
             id,
             dry_run: self.dry_run,
             rate,

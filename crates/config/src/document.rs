@@ -5,6 +5,7 @@
 //! because the value may be a secret.
 
 mod keys;
+mod quantities;
 mod text;
 
 use std::path::Path;
@@ -81,6 +82,7 @@ impl Document {
         if !is_toml {
             return None;
         }
+        quantities::check::<T>(root.get_ref(), &mut Vec::new(), problems);
         Some((document, config(root, text, &lines, problems)))
     }
 

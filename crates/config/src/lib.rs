@@ -8,7 +8,7 @@
 //! | [`reference`](mod@reference) | generates the configuration references in `docs/` |
 //! | [`secret`] | secret references: `env:NAME`, `file:PATH` and secrets in AWS |
 //! | [`starter`] | writes an initial configuration and its secrets |
-//! | [`units`] | durations, sizes and rates |
+//! | [`units`] | times, durations, sizes and rates, for files, flags and the API |
 //! | [`watch`] | detects changes to files, for reloads |
 
 pub mod document;

@@ -1,8 +1,12 @@
-//! Parses durations, sizes and rates. Each is written as a string with a unit, so that its scale is unambiguous.
+//! Parses times, durations, sizes and rates, for the configuration files, the flags and the API.
 //!
-//! A bare number is rejected with a hint that shows the likely unit.
+//! A duration or size is a string with a unit. A bare number is rejected with a hint that shows the likely unit.
 
+pub mod flag;
+mod moment;
 mod rate;
+#[cfg(test)]
+mod tests;
 
 use std::fmt;
 use std::time::Duration;
@@ -10,6 +14,7 @@ use std::time::Duration;
 use bytesize::ByteSize;
 use serde::de::{Deserialize, Deserializer, Error, Visitor};
 
+pub use moment::{Moment, Period};
 pub use rate::EventRate;
 
 /// The longest accepted duration, about 1000 years. The limit prevents overflow when a duration is added to the current
@@ -54,9 +59,31 @@ trait Quantity: Sized {
     fn parse(text: &str) -> Option<Self>;
 }
 
-/// Parses a duration such as `5m`. humantime panics if a sum of several parts is exactly 2^64 seconds.
+/// Parses a duration such as `5m` or `2 Hours`. Units ignore case, except that `m` is minutes and `M` is months.
 pub fn parse_duration(text: &str) -> Option<Duration> {
-    std::panic::catch_unwind(|| humantime::parse_duration(text).ok()).ok()?
+    let lower = |word: &[u8]| match word {
+        b"M" => word.to_vec(),
+        _ => word.to_ascii_lowercase(),
+    };
+    let text = String::from_utf8(words(text.trim()).flat_map(lower).collect()).ok()?;
+    // humantime panics if a sum of several parts is exactly 2^64 seconds.
+    std::panic::catch_unwind(|| humantime::parse_duration(&text).ok()).ok()?
+}
+
+/// Splits text wherever a run of letters starts or ends.
+fn words(text: &str) -> impl Iterator<Item = &[u8]> {
+    text.as_bytes()
+        .chunk_by(|a, b| a.is_ascii_alphabetic() == b.is_ascii_alphabetic())
+}
+
+/// Returns a warning, with a hint on its second line, if a valid duration, age or rate has the ambiguous unit `M`.
+pub fn unit_warning(text: &str) -> Option<&'static str> {
+    words(text).find(|word| word == b"M")?;
+    Some(if EventRate::parse(text).is_some() {
+        "`M` means minutes in a rate, but months in a duration\nhint: write `m` for minutes, or `month` for months"
+    } else {
+        "`M` means months, not minutes\nhint: write `m` for minutes, or `months` for months"
+    })
 }
 
 impl Quantity for Time {

@@ -12,6 +12,8 @@ pub(crate) struct List<T> {
     pub next: Option<String>,
     #[serde(default)]
     pub gaps: Vec<Gap>,
+    #[serde(default)]
+    pub warnings: Vec<Finding>,
 }
 
 #[derive(Deserialize)]
@@ -291,6 +293,10 @@ pub(crate) struct ReplayPreview {
     pub without_body: u64,
     pub is_complete: bool,
     pub gaps: Vec<Gap>,
+    pub since: Option<Timestamp>,
+    pub until: Option<Timestamp>,
+    #[serde(default)]
+    pub warnings: Vec<Finding>,
 }
 
 #[derive(Deserialize)]

@@ -1,16 +1,17 @@
-//! Times and durations, as the API writes and reads them.
+//! Times, durations and rates, as the API writes and reads them.
 
 use std::time::{Duration, UNIX_EPOCH};
 
-use hookgate_config::units::parse_duration;
+use hookgate_config::problem::{KeyPath, Problem};
+use hookgate_config::units::{EventRate, Moment, parse_duration, unit_warning};
 use hookgate_process::clock::millis;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
+use serde_json::Value;
 use utoipa::ToSchema;
 
-/// The last millisecond that RFC 3339 can express.
-const LAST: u64 = 253_402_300_799_999;
+use crate::problem::Finding;
 
-/// A time in UTC, as in RFC 3339.
+/// A time as in RFC 3339. Responses use UTC. A request may also have an offset, only a date, or Unix time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ToSchema)]
 #[schema(value_type = String, format = DateTime)]
 pub struct Timestamp(pub u64);
@@ -25,27 +26,100 @@ impl Timestamp {
 impl Serialize for Timestamp {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_str(&humantime::format_rfc3339_millis(
-            UNIX_EPOCH + Duration::from_millis(self.0.min(LAST)),
+            UNIX_EPOCH + Duration::from_millis(self.0.min(Moment::LAST)),
         ))
     }
 }
 
 impl<'de> Deserialize<'de> for Timestamp {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        let time = humantime::parse_rfc3339(&String::deserialize(from)?).ok();
-        let time = time.and_then(|time| time.duration_since(UNIX_EPOCH).ok());
-        time.map(|time| Self(millis(time))).ok_or_else(|| {
-            de::Error::custom("the value must be a time in UTC, such as \"2026-01-31T12:00:00Z\"")
+        let time = Moment::parse_absolute(&typed_text(from)?);
+        time.map(|time| Self(time.millis)).ok_or_else(|| {
+            de::Error::custom("the value must be a time, such as \"2026-01-31T12:00:00Z\"")
         })
     }
 }
 
+/// Reads a string, or another value as its JSON text.
+fn typed_text<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
+    Ok(match Value::deserialize(from)? {
+        Value::String(text) => text,
+        other => other.to_string(),
+    })
+}
+
+/// One end of the period of a search.
+#[derive(Serialize)]
+#[serde(untagged)]
+pub(crate) enum SearchTime {
+    /// The valid text from a request, which may be relative to the current time.
+    Typed(String),
+    /// The time in a stored job.
+    Stored(Timestamp),
+}
+
+impl SearchTime {
+    /// Returns the text, if the time comes from a request.
+    pub fn text(&self) -> Option<&str> {
+        match self {
+            Self::Typed(text) => Some(text),
+            Self::Stored(_) => None,
+        }
+    }
+
+    pub fn resolve(&self, now: u64) -> Option<Moment> {
+        match self {
+            Self::Typed(text) => Moment::parse(text, now).ok(),
+            Self::Stored(time) => Some(Moment::exact(time.0)),
+        }
+    }
+}
+
+impl<'de> Deserialize<'de> for SearchTime {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        let text = typed_text(from)?;
+        Moment::parse(&text, 0).map_err(de::Error::custom)?;
+        Ok(Self::Typed(text))
+    }
+}
+
+/// The rate limit of a replay or retry.
+#[derive(Clone, Copy)]
+pub(crate) struct JobRate {
+    pub per_second: u32,
+    warning: Option<&'static str>,
+}
+
+impl JobRate {
+    pub fn warning(self) -> Option<Finding> {
+        warning("rate", self.warning)
+    }
+}
+
+impl<'de> Deserialize<'de> for JobRate {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        let text = typed_text(from)?;
+        Ok(Self {
+            per_second: EventRate::parse_whole(&text).map_err(de::Error::custom)?,
+            warning: unit_warning(&text),
+        })
+    }
+}
+
+/// Attaches a parser's warning, if there is one, to a field of the request.
+pub(crate) fn warning(field: &str, message: Option<&str>) -> Option<Finding> {
+    message.map(|message| Problem::warning(KeyPath::new(&[field]), message).into())
+}
+
 /// Returns the time at which a duration such as `24h` ends. The error is a message for the client.
 pub(crate) fn after(now: u64, text: &str, max_days: u64) -> Result<Timestamp, String> {
-    match parse_duration(text.trim()) {
+    let note = unit_warning(text)
+        .map(|warning| format!("; {warning}"))
+        .unwrap_or_default();
+    match parse_duration(text) {
         Some(duration) if duration <= Duration::from_hours(24 * max_days) => Ok(Timestamp(now + millis(duration))),
-        Some(_) if max_days == 1 => Err("the value must be at most 24 hours".into()),
-        Some(_) => Err(format!("the value must be at most {max_days} days")),
+        Some(_) if max_days == 1 => Err(format!("the value must be at most 24 hours{note}")),
+        Some(_) => Err(format!("the value must be at most {max_days} days{note}")),
         None => Err("the value is not a duration\nhint: write a number with a unit, such as \"12h\" or \"7days\"".into()),
     }
 }

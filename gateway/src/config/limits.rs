@@ -3,10 +3,10 @@
 use std::num::NonZeroU32;
 use std::time::Duration;
 
-use serde::{Deserialize, Deserializer, de};
+use serde::Deserialize;
 
 use super::problem::{KeyPath, Problem, Problems};
-use super::units::{Size, parse_duration};
+use super::units::{EventRate, Size};
 use crate::tenants::{RateLimit, TenantLimits};
 
 /// The default of `max_backlog`.
@@ -39,54 +39,21 @@ pub(crate) struct Limits {
     pub max_spill: Option<Size>,
 }
 
-/// A number of events per period of time.
-#[derive(Debug, Clone, Copy, PartialEq)]
-pub(crate) struct EventRate(f64, Duration);
-
-impl<'de> Deserialize<'de> for EventRate {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        let value = toml::Value::deserialize(from)?;
-        let text = value
-            .as_str()
-            .map_or_else(|| value.to_string(), str::to_owned);
-        Self::parse(&text).ok_or_else(|| {
-            de::Error::custom(format!(
-                "{value} is not a rate\nhint: write a number of events per second, such as 100, or a string such as \"600/m\""
-            ))
-        })
-    }
-}
-
-impl EventRate {
-    fn parse(text: &str) -> Option<Self> {
-        let (events, period) = text.split_once('/').unwrap_or((text, "s"));
-        let (events, period) = (
-            events.trim().parse::<f64>().ok()?,
-            period.trim().to_ascii_lowercase(),
-        );
-        let period = parse_duration(&period).or_else(|| parse_duration(&format!("1{period}")));
-        let period = period.filter(|period| !period.is_zero())?;
-        (0.0..=f64::from(u32::MAX))
-            .contains(&events)
-            .then_some(Self(events, period))
-    }
-
-    /// Returns `None` for a rate of zero.
-    fn with_burst(self, burst: Option<u32>) -> Option<RateLimit> {
-        let Self(events, period) = self;
-        #[allow(
-            clippy::cast_possible_truncation,
-            clippy::cast_sign_loss,
-            reason = "`parse` has checked the range"
-        )]
-        let own_burst = NonZeroU32::new(events.ceil() as u32)?;
-        let interval =
-            Duration::try_from_secs_f64(period.as_secs_f64() / events).unwrap_or(Duration::MAX);
-        Some(RateLimit {
-            interval: interval.max(Duration::from_nanos(1)),
-            burst: burst.and_then(NonZeroU32::new).unwrap_or(own_burst),
-        })
-    }
+/// Returns `None` for a rate of zero.
+fn with_burst(rate: EventRate, burst: Option<u32>) -> Option<RateLimit> {
+    let EventRate { events, period } = rate;
+    #[allow(
+        clippy::cast_possible_truncation,
+        clippy::cast_sign_loss,
+        reason = "`EventRate::parse` has checked the range"
+    )]
+    let own_burst = NonZeroU32::new(events.ceil() as u32)?;
+    let interval =
+        Duration::try_from_secs_f64(period.as_secs_f64() / events).unwrap_or(Duration::MAX);
+    Some(RateLimit {
+        interval: interval.max(Duration::from_nanos(1)),
+        burst: burst.and_then(NonZeroU32::new).unwrap_or(own_burst),
+    })
 }
 
 impl Limits {
@@ -103,7 +70,7 @@ impl Limits {
             rate: self
                 .rate
                 .or(defaults.rate)
-                .and_then(|rate| rate.with_burst(burst)),
+                .and_then(|rate| with_burst(rate, burst)),
             max_body: self.max_body.or(defaults.max_body).map(|size| size.0),
             max_backlog: Some(max_backlog).filter(|max| *max > 0),
             max_spill: Some(

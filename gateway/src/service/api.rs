@@ -6,7 +6,7 @@ mod host;
 mod providers;
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use hookgate_console::Console;
 use hookgate_consumer::hosted::ParkingHandle;
@@ -20,6 +20,7 @@ use super::{ActiveConfig, ServiceError};
 use crate::config::{Role, Severity};
 use crate::pipeline::Gateway;
 use crate::readiness::Readiness;
+use crate::telemetry::target;
 use host::TenantHost;
 
 /// The interval at which problems are reported and deletions are continued.
@@ -116,6 +117,14 @@ impl ApiService {
 
     /// Applies a reload. The tenants are built again in the background.
     pub fn configure(&self, active: Arc<ActiveConfig>, control: ControlSettings) {
+        if control.audit_retention < self.host.settings().audit_retention {
+            let cutoff = (SystemTime::now() - control.audit_retention).max(UNIX_EPOCH);
+            tracing::warn!(
+                target: target::RELOAD,
+                "`api.audit_retention` was shortened, so the audit records from before {} are deleted",
+                humantime::format_rfc3339_seconds(cutoff)
+            );
+        }
         self.host.configure(active, control);
         self.follower.rebuild();
     }

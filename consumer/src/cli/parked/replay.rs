@@ -40,7 +40,7 @@ Examples:
     after_help = HELP,
     mut_arg("kind", |arg| arg.help("Select only keys with an event of this type; `*` matches any text")),
     mut_arg("since", |arg| arg.help("Select only keys with an event received at or after this time: \
-        2026-01-31T12:00:00Z, 2026-01-31, or an age such as 7d")),
+        2026-01-31T12:00+01:00, 2026-01-31, today, Unix time, or an age such as 7d")),
     mut_arg("until", |arg| arg.help("Select only keys with an event received before this time")),
     mut_arg("rate", |arg| arg.help("The maximum number of events per second for all keys together, per worker; 0 \
         for no limit")),

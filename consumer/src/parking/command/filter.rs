@@ -1,11 +1,8 @@
 //! The filter with which an operator selects parked keys.
 
-use std::time::UNIX_EPOCH;
-
-use aws_sdk_dynamodb::primitives::{DateTime, DateTimeFormat};
+use hookgate_config::units::flag;
 use serde::{Deserialize, Serialize};
 
-use crate::clock::wall_ms;
 use crate::event::Event;
 use crate::route::fits;
 
@@ -21,7 +18,7 @@ pub struct KeyFilter {
     /// Select only keys whose first event has this type; `*` matches any text
     #[arg(long = "type", value_name = "TYPE")]
     pub kind: Option<String>,
-    /// Select only keys parked at or after this time: 2026-01-31T12:00:00Z, 2026-01-31, or an age such as 7d
+    /// Select only keys parked at or after this time: 2026-01-31T12:00+01:00, 2026-01-31, today, Unix time, or an age such as 7d
     #[arg(long, value_name = "TIME", value_parser = parse_time)]
     pub since: Option<u64>,
     /// Select only keys parked before this time
@@ -31,22 +28,7 @@ pub struct KeyFilter {
 
 /// Parses a timestamp, a date or an age into milliseconds since the Unix epoch. The default time zone is UTC.
 pub fn parse_time(text: &str) -> Result<u64, &'static str> {
-    let ms = |time: std::time::Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
-    if let Some(ago) = hookgate_config::units::parse_duration(text.trim()) {
-        return Ok(wall_ms().saturating_sub(ms(ago)));
-    }
-    let text = text.trim().to_ascii_uppercase().replacen(' ', "T", 1);
-    let endings = ["", "Z", ":00Z", "T00:00:00Z"].iter();
-    let at = endings
-        .flat_map(|ending| {
-            DateTime::from_str(
-                &format!("{text}{ending}"),
-                DateTimeFormat::DateTimeWithOffset,
-            )
-        })
-        .find_map(|at| std::time::SystemTime::try_from(at).ok())
-        .ok_or("write a time as 2026-01-31T12:00:00Z, a date as 2026-01-31, or an age as 7d")?;
-    Ok(at.duration_since(UNIX_EPOCH).map_or(0, ms))
+    flag::time(text).map(|time| time.millis)
 }
 
 impl KeyFilter {
@@ -71,32 +53,5 @@ impl KeyFilter {
     /// Returns whether no criteria are set, so that all keys match.
     pub fn is_all(&self) -> bool {
         *self == Self::default()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_time_is_read_as_people_type_it() {
-        for text in [
-            "2026-01-31T00:00:00Z",
-            "2026-01-31t00:00:00.000z",
-            "2026-01-31 00:00:00",
-            "2026-01-31 00:00",
-            " 2026-01-31 ",
-            "2026-01-31T01:00:00+01:00",
-        ] {
-            assert_eq!(parse_time(text), Ok(1_769_817_600_000), "{text}");
-        }
-        let then = parse_time("7d").unwrap();
-        assert_eq!((wall_ms() - then) / 3_600_000, 7 * 24);
-        for text in ["", "yesterday", "2026", "2026-02-30"] {
-            assert!(
-                parse_time(text).unwrap_err().starts_with("write a time"),
-                "{text}"
-            );
-        }
     }
 }

@@ -29,6 +29,23 @@ impl EventRate {
         is_valid.then_some(Self { events, period })
     }
 
+    /// Parses the limit of a replay or retry, which is stored as whole events per second, with 0 for no limit. A fraction
+    /// is rounded down, so that the limit is never exceeded.
+    pub fn parse_whole(text: &str) -> Result<u32, &'static str> {
+        let rate: Self = text.parse()?;
+        #[allow(
+            clippy::cast_possible_truncation,
+            clippy::cast_sign_loss,
+            reason = "the cast rounds down and saturates"
+        )]
+        match rate.per_second() as u32 {
+            0 if rate.events > 0.0 => {
+                Err("the rate must be at least 1 per second, or 0 for no limit")
+            }
+            whole => Ok(whole),
+        }
+    }
+
     /// Returns the average number of events per second.
     pub fn per_second(self) -> f64 {
         self.events / self.period.as_secs_f64()

@@ -191,6 +191,7 @@ async fn own_backlog(visit: &Visit, path: &str, name: &str) -> Result<Result<Lis
                 items: vec![backlog],
                 next: None,
                 gaps: Vec::new(),
+                warnings: Vec::new(),
             }))
         }
         Err(problem) if matches!(problem.status, 403 | 404) => Err(problem),

@@ -8,6 +8,7 @@ use super::page_of;
 use crate::client::Result;
 use crate::model::{Event, List};
 use crate::view::components::{badge, empty, field, gaps, pager, table};
+use crate::view::form::finding;
 use crate::view::format::time;
 use crate::view::layout::{Page, Reply};
 use crate::visit::{Visit, segment, with_query};
@@ -35,21 +36,6 @@ const STATES: [&str; 7] = [
     "rerouted",
 ];
 
-/// Returns the search in the API's form. A browser's date field has no time zone, and may have no seconds.
-pub(super) fn filter(visit: &Visit) -> Vec<(&'static str, String)> {
-    let convert = |(name, value): (&'static str, &str)| match name {
-        "since" | "until" if value.len() == 16 => (name, format!("{value}:00Z")),
-        "since" | "until" if !value.ends_with('Z') => (name, format!("{value}Z")),
-        _ => (name, value.to_owned()),
-    };
-    visit
-        .fields
-        .select(&FILTER)
-        .into_iter()
-        .map(convert)
-        .collect()
-}
-
 fn form(visit: &Visit) -> Markup {
     let has_more = !visit.fields.select(&FILTER[4..]).is_empty();
     html! {
@@ -72,12 +58,8 @@ fn form(visit: &Visit) -> Markup {
                     (field(visit, "key", "Ordering key", ""))
                     (field(visit, "destination", "Destination", ""))
                     (field(visit, "field", "JSON field", "/customer=cus_123"))
-                    @for (name, label) in [("since", "From (UTC)"), ("until", "Until (UTC)")] {
-                        label {
-                            span { (label) }
-                            input type="datetime-local" step="any" name=(name) value=[visit.fields.get(name).map(|time| time.trim_end_matches('Z'))];
-                        }
-                    }
+                    (field(visit, "since", "From (UTC)", "2 hours ago"))
+                    (field(visit, "until", "Until (UTC)", "2026-01-31 12:00"))
                 }
             }
         }
@@ -107,6 +89,7 @@ pub(super) fn rows(visit: &Visit, events: &[Event]) -> Markup {
 
 fn results(visit: &Visit, events: &List<Event>, given: &[(&str, &str)]) -> Markup {
     html! {
+        @for warning in &events.warnings { (finding("warn", warning)) }
         (gaps(&events.gaps))
         div.card.flush {
             @if !events.items.is_empty() {
@@ -125,16 +108,9 @@ fn results(visit: &Visit, events: &List<Event>, given: &[(&str, &str)]) -> Marku
 }
 
 pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
-    let (given, filter, is_live) = (
-        visit.fields.select(&FILTER),
-        filter(&visit),
-        visit.fields.get("live").is_some(),
-    );
-    let filter: Vec<_> = filter
-        .iter()
-        .map(|(name, value)| (*name, value.as_str()))
-        .collect();
-    let events: Result<List<Event>> = visit.get(&page_of(&visit, "/events", &filter)).await;
+    let given = visit.fields.select(&FILTER);
+    let is_live = visit.fields.get("live").is_some();
+    let events: Result<List<Event>> = visit.get(&page_of(&visit, "/events", &given)).await;
     let body = html! {
         (form(&visit))
         div data-refresh=[is_live.then_some(2)] {
@@ -147,7 +123,7 @@ pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
     let own = visit.link("/events");
     let actions = html! {
         @if visit.tenant.is_some() && visit.can_act() && events.is_ok() {
-            a.button href=(with_query(&visit.link("/replays/new"), &filter)) { "Replay these…" }
+            a.button href=(with_query(&visit.link("/replays/new"), &given)) { "Replay these…" }
         }
         @if is_live {
             a.button.live href=(with_query(&own, &given)) { "Stop live tail" }

@@ -13,6 +13,7 @@ use crate::model::{List, Replay, ReplayPreview, TenantObject};
 use crate::view::components::{
     action_button, badge, confirmation, empty, field, gaps, notice, pager, table,
 };
+use crate::view::form::finding;
 use crate::view::format::{count, number, rfc3339, time};
 use crate::view::layout::{Page, Reply};
 use crate::visit::{Visit, segment, with_query};
@@ -94,11 +95,18 @@ fn form(
     }
 }
 
+fn selection(visit: &Visit) -> BTreeMap<&'static str, String> {
+    let given = visit.fields.select(&events::FILTER).into_iter();
+    given
+        .map(|(name, value)| (name, value.to_owned()))
+        .collect()
+}
+
 pub(crate) async fn preview(visit: Arc<Visit>) -> Result<Reply> {
-    let mut filter: BTreeMap<_, _> = events::filter(&visit).into_iter().collect();
-    // The job must not include events that arrive after this preview.
-    let now = rfc3339(Timestamp(visit.now));
-    filter.entry("until").or_insert(now);
+    let mut filter = selection(&visit);
+    filter
+        .entry("until")
+        .or_insert_with(|| rfc3339(Timestamp(visit.now)));
     let destinations: List<TenantObject> = visit.get("/destinations").await?;
     let names: Vec<_> = destinations
         .items
@@ -111,11 +119,17 @@ pub(crate) async fn preview(visit: Arc<Visit>) -> Result<Reply> {
             &json!({ "filter": filter, "to": names.first() }),
         )
         .await?;
+    // The job must select the previewed events: an age must not move, and later events must not be included.
+    let until = preview.until.map(|end| end.min(Timestamp(visit.now)));
+    for (name, end) in [("since", preview.since), ("until", until)] {
+        filter.extend(end.map(|end| (name, rfc3339(end))));
+    }
     let pairs: Vec<_> = filter
         .iter()
         .map(|(name, value)| (*name, value.as_str()))
         .collect();
     let body = html! {
+        @for warning in &preview.warnings { (finding("warn", warning)) }
         (gaps(&preview.gaps))
         @if !preview.is_complete { (notice("warn", "there are more events than could be counted", Some("the job sends all of them"))) }
         @if preview.without_body > 0 { (notice("warn", &format!("{} cannot be sent", count(preview.without_body, "event")), Some("the history has no payload for them"))) }
@@ -133,12 +147,8 @@ pub(crate) async fn preview(visit: Arc<Visit>) -> Result<Reply> {
 }
 
 pub(crate) async fn create(visit: Arc<Visit>) -> Result<Reply> {
-    let (fields, filter) = (
-        &visit.fields,
-        events::filter(&visit)
-            .into_iter()
-            .collect::<BTreeMap<_, _>>(),
-    );
+    let fields = &visit.fields;
+    let filter = selection(&visit);
     let settings = json!({ "filter": filter, "to": fields.get("to"), "reason": fields.get("reason"), "new_key": fields.get("new_key").is_some() });
     let job: Replay = visit.post("/replays", &settings).await?;
     Ok(Reply::Redirect(visit.link(&format!("/replays/{}", job.id))))

@@ -56,7 +56,8 @@ async fn list_events(
     ListQuery(filter, paging): ListQuery<EventFilter>,
 ) -> ApiResult<Response> {
     let page = (paging.cursor()?, paging.limit()?);
-    let list = tenant.history(move |store, scope| events::search(store, scope, filter, page));
+    let now = tenant.now();
+    let list = tenant.history(move |store, scope| events::search(store, scope, filter, page, now));
     Ok(reply::json(StatusCode::OK, &list.await?))
 }
 

@@ -79,18 +79,22 @@ async fn create_replay(
     call: Call,
     JsonBody(settings): JsonBody<ReplaySettings>,
 ) -> ApiResult<Response> {
+    let warnings = settings.warnings(tenant.now());
     if call.is_dry_run {
-        let preview = run(&tenant, |jobs| {
+        let mut preview = run(&tenant, |jobs| {
             jobs.request(settings)
                 .and_then(|request| jobs.preview(&request))
-        });
-        return Ok(reply::json(StatusCode::OK, &preview.await?));
+        })
+        .await?;
+        preview.warnings = warnings;
+        return Ok(reply::json(StatusCode::OK, &preview));
     }
-    let job = run(&tenant, |jobs| {
+    let mut job = run(&tenant, |jobs| {
         jobs.request(settings)
             .and_then(|request| jobs.create(&request))
     })
     .await?;
+    job.warnings = warnings;
     let _ = tenant.audit("create", format!("replays/{}", job.id)).await;
     Ok(reply::json(StatusCode::CREATED, &job))
 }

@@ -37,7 +37,11 @@ pub(super) fn object<T, V: Serialize>(
 
 /// Responds with 204, and with any warnings in a header.
 pub(super) fn no_content(warnings: &[Finding]) -> Response {
-    let mut response = StatusCode::NO_CONTENT.into_response();
+    with_warnings(StatusCode::NO_CONTENT.into_response(), warnings)
+}
+
+/// Adds any warnings in a header, for a response whose body has no field for them.
+pub(super) fn with_warnings(mut response: Response, warnings: &[Finding]) -> Response {
     if !warnings.is_empty()
         && let Ok(value) = HeaderValue::try_from(to_json(&warnings).to_string())
     {

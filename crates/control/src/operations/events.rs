@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use data_encoding::BASE64;
+use hookgate_config::units::{Period, unit_warning};
 use hookgate_history::{self as history, EventSummary, Filter, HistoryStore, Order, State};
 use hookgate_message::Message;
 use serde::{Deserialize, Serialize};
@@ -10,8 +11,8 @@ use utoipa::ToSchema;
 use uuid::Uuid;
 
 use super::scope::{TenantScope, check_terms};
-use crate::problem::{ApiError, ApiResult};
-use crate::time::Timestamp;
+use crate::problem::{ApiError, ApiResult, Finding};
+use crate::time::{self, SearchTime, Timestamp};
 
 /// The state of an event at a destination.
 #[derive(Clone, Copy, Serialize, Deserialize, ToSchema)]
@@ -64,16 +65,35 @@ pub(crate) struct EventFilter {
     state: Option<EventState>,
     /// A destination that has attempted or stored the event.
     destination: Option<String>,
-    /// The earliest time of arrival.
-    since: Option<Timestamp>,
-    /// The time before which the event arrived.
-    until: Option<Timestamp>,
+    /// The earliest time of arrival. It may also be relative, as in `today`, `7d` or `2 hours ago`.
+    #[schema(value_type = Option<Timestamp>)]
+    #[param(value_type = Option<Timestamp>)]
+    since: Option<SearchTime>,
+    /// The time before which the event arrived. The same date as in `since` selects that whole day.
+    #[schema(value_type = Option<Timestamp>)]
+    #[param(value_type = Option<Timestamp>)]
+    until: Option<SearchTime>,
     /// A JSON pointer that the source names in `search` and its value, as in `/data/customer=cus_123`.
     field: Option<String>,
 }
 
 impl EventFilter {
-    pub fn within(self, scope: &TenantScope) -> ApiResult<Filter> {
+    fn period(&self, now: u64) -> Period {
+        let [since, until] = [&self.since, &self.until].map(|end| end.as_ref()?.resolve(now));
+        Period::new(since, until)
+    }
+
+    /// Returns the warnings about the period.
+    pub fn warnings(&self, now: u64) -> Vec<Finding> {
+        [("since", &self.since), ("until", &self.until)]
+            .into_iter()
+            .filter_map(|(field, end)| time::warning(field, unit_warning(end.as_ref()?.text()?)))
+            .chain(time::warning("until", self.period(now).warning()))
+            .collect()
+    }
+
+    pub fn within(self, scope: &TenantScope, now: u64) -> ApiResult<Filter> {
+        let Period { since, until } = self.period(now);
         check_terms([
             ("source", &self.source),
             ("type", &self.kind),
@@ -103,10 +123,18 @@ impl EventFilter {
             among: self.state.and_then(|_| scope.visible()),
             state: self.state.map(State::from),
             destination: destination.transpose()?,
-            since: self.since.map(|time| time.0),
-            until: self.until.map(|time| time.0),
+            since,
+            until,
             fields: Vec::from_iter(field.transpose()?),
         })
+    }
+}
+
+/// Selects all events that the scope can see.
+fn whole_scope(scope: &TenantScope) -> Filter {
+    Filter {
+        tenant: scope.only().map(str::to_owned),
+        ..Filter::default()
     }
 }
 
@@ -119,8 +147,8 @@ impl From<Filter> for EventFilter {
             key: filter.key,
             state: filter.state.map(EventState::from),
             destination: filter.destination,
-            since: filter.since.map(Timestamp),
-            until: filter.until.map(Timestamp),
+            since: filter.since.map(Timestamp).map(SearchTime::Stored),
+            until: filter.until.map(Timestamp).map(SearchTime::Stored),
             field: (filter.fields.first()).map(|(pointer, value)| format!("{pointer}={value}")),
         }
     }
@@ -212,6 +240,9 @@ pub(crate) struct EventList {
     next: Option<String>,
     /// The gaps in the period of this page.
     gaps: Vec<Gap>,
+    /// Values in the request that may not mean what was intended. Missing if there are none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<Finding>,
 }
 
 /// Everything that is stored about an event.
@@ -332,8 +363,15 @@ pub(crate) fn search(
     scope: &TenantScope,
     filter: EventFilter,
     (after, limit): (Option<Uuid>, usize),
+    now: u64,
 ) -> ApiResult<EventList> {
-    let page = store.search(&filter.within(scope)?, Order::NewestFirst, after, limit)?;
+    let warnings = filter.warnings(now);
+    let page = store.search(
+        &filter.within(scope, now)?,
+        Order::NewestFirst,
+        after,
+        limit,
+    )?;
     let visible = scope.visible();
     Ok(EventList {
         items: (page.events.into_iter())
@@ -341,6 +379,7 @@ pub(crate) fn search(
             .collect(),
         next: page.next.map(|next| next.to_string()),
         gaps: gaps(&page.gaps),
+        warnings,
     })
 }
 
@@ -349,7 +388,7 @@ pub(crate) fn timeline(
     scope: &TenantScope,
     delivery: &str,
 ) -> ApiResult<Timeline> {
-    let (within, visible) = (EventFilter::default().within(scope)?, scope.visible());
+    let (within, visible) = (whole_scope(scope), scope.visible());
     let found = store.timelines(delivery, &within, 1)?.0.pop();
     let mut timeline = found.ok_or_else(|| ApiError::not_found("delivery"))?;
     if let Some(visible) = &visible {
@@ -380,7 +419,7 @@ pub(crate) fn message(
     scope: &TenantScope,
     delivery: &str,
 ) -> ApiResult<Option<Message>> {
-    let within = EventFilter::default().within(scope)?;
+    let within = whole_scope(scope);
     let found = store.timelines(delivery, &within, 1)?.0.pop();
     let Some(event) = found.ok_or_else(|| ApiError::not_found("delivery"))?.event else {
         return Ok(None);

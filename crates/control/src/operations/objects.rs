@@ -1,6 +1,7 @@
 //! Reads, replaces and deletes the sources, destinations and routes of a tenant.
 
 use hookgate_config::problem::KeyPath;
+use hookgate_config::units::unit_warning;
 use serde_json::Value;
 
 use super::Control;
@@ -15,6 +16,7 @@ use crate::model::source::SourceSettings;
 use crate::model::{changed_fields, to_json};
 use crate::problem::{ApiError, ApiResult};
 use crate::store::audit::AuditRecord;
+use crate::time;
 
 /// The maximum number of a tenant's objects of one kind.
 const MAX_OBJECTS: usize = 100;
@@ -123,7 +125,7 @@ impl Control {
         [tenant, name, secret]: [&str; 3],
         rotation: &Rotation,
     ) -> ApiResult<Outcome<SourceSettings>> {
-        self.edit(call, tenant, |document| {
+        let mut outcome = self.edit(call, tenant, |document| {
             let before: SourceSettings =
                 existing(call, document, name)?.ok_or_else(|| ApiError::not_found("source"))?;
             let (mut source, audit) = (
@@ -132,7 +134,10 @@ impl Control {
             );
             rotation.apply(&mut source, secret, &document.secrets, audit.at.0)?;
             replace(call, document, name, (Some(before), source), audit)
-        })
+        })?;
+        let warning = time::warning("overlap", unit_warning(&rotation.overlap));
+        outcome.warnings.extend(warning);
+        Ok(outcome)
     }
 
     pub fn delete_object<T: TenantObject>(

@@ -10,8 +10,9 @@ use utoipa::ToSchema;
 
 use super::events::{Event, EventFilter, Gap, TimelineEntry, gaps};
 use super::scope::TenantScope;
-use crate::problem::{ApiError, ApiResult};
-use crate::time::Timestamp;
+use crate::model::NumberOrText;
+use crate::problem::{ApiError, ApiResult, Finding};
+use crate::time::{JobRate, Timestamp};
 
 /// The default rate, which is also the maximum for a tenant token.
 const RATE: u32 = 100;
@@ -35,11 +36,24 @@ pub(crate) struct ReplaySettings {
     /// name one of the tenant's own.
     to: Option<String>,
     /// The maximum number of attempts per second, or 0 for no limit. Default 100. A tenant token may set 1 to 100.
-    rate: Option<u32>,
+    /// A string such as `600/m` is rounded down to a whole number per second.
+    #[schema(value_type = Option<NumberOrText>)]
+    rate: Option<JobRate>,
     /// Whether the events get new idempotency keys, so that an idempotent application processes them again.
     new_key: Option<bool>,
     /// A note that is stored with the job.
     reason: Option<String>,
+}
+
+impl ReplaySettings {
+    pub fn warnings(&self, now: u64) -> Vec<Finding> {
+        let mut warnings = self.filter.warnings(now);
+        for warning in &mut warnings {
+            warning.field.insert_str(0, "filter.");
+        }
+        warnings.extend(self.rate.and_then(JobRate::warning));
+        warnings
+    }
 }
 
 /// The events that a job would select now.
@@ -51,6 +65,13 @@ pub(crate) struct ReplayPreview {
     /// False if there are more events than could be counted in 5 seconds.
     is_complete: bool,
     gaps: Vec<Gap>,
+    /// The start of the filter's period, as an absolute time.
+    since: Option<Timestamp>,
+    /// The end of the filter's period, as an absolute time.
+    until: Option<Timestamp>,
+    /// Values in the request that may not mean what was intended. Missing if there are none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<Finding>,
 }
 
 /// A replay job. An event counts once for each of its destinations.
@@ -79,6 +100,9 @@ pub(crate) struct Replay {
     failures: Option<Vec<ReplayFailure>>,
     /// The gaps in the period of the filter. A list of jobs omits them.
     gaps: Option<Vec<Gap>>,
+    /// Values in the request that may not mean what was intended. Missing if there are none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<Finding>,
 }
 
 /// The event at which a job has stopped a key.
@@ -111,6 +135,7 @@ impl Replay {
             finished_at: job.finished_at.map(Timestamp),
             failures: None,
             gaps: None,
+            warnings: Vec::new(),
         }
     }
 }
@@ -135,8 +160,9 @@ impl TenantReplays<'_> {
 
     /// Validates the settings of a new job.
     pub fn request(&mut self, settings: ReplaySettings) -> ApiResult<ReplayRequest> {
-        let (scope, rate) = (self.scope, settings.rate.unwrap_or(RATE));
-        let filter = settings.filter.within(scope)?;
+        let scope = self.scope;
+        let rate = settings.rate.map_or(RATE, |rate| rate.per_second);
+        let filter = settings.filter.within(scope, self.now)?;
         let to = settings.to.map(|name| scope.named_destination("to", &name));
         let to = to.transpose()?.or_else(|| filter.destination.clone());
         if to.as_ref().is_some_and(|name| !scope.can_reach(name)) {
@@ -206,6 +232,9 @@ impl TenantReplays<'_> {
                     without_body: events - with_body,
                     is_complete: after.is_none(),
                     gaps: self.gaps(&request.filter)?,
+                    since: request.filter.since.map(Timestamp),
+                    until: request.filter.until.map(Timestamp),
+                    warnings: Vec::new(),
                 });
             }
         }

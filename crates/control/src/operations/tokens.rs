@@ -1,6 +1,7 @@
 //! Creates, verifies and revokes tokens.
 
 use axum::http::StatusCode;
+use hookgate_config::units::unit_warning;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -9,7 +10,7 @@ use super::call::Call;
 use crate::access::{Actor, Role};
 use crate::keys::{TokenDigest, random_hex};
 use crate::model::state::TenantState;
-use crate::problem::{ApiError, ApiResult};
+use crate::problem::{ApiError, ApiResult, Finding};
 use crate::store::tokens::Token;
 use crate::time::{self, Timestamp};
 
@@ -39,6 +40,9 @@ pub(crate) struct NewToken {
     /// The value for `Authorization: Bearer`. It is not stored, and is never shown again. A dry run has none.
     pub secret: Option<String>,
     pub token: Token,
+    /// Values in the request that may not mean what was intended. Missing if there are none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<Finding>,
 }
 
 /// Checks the name under which the audit log shows a token or a person.
@@ -115,6 +119,8 @@ impl Control {
             }
         }
         let (id, now) = (random_hex::<8>()?, self.clock.wall_ms());
+        let warning = expires_in.as_deref().and_then(unit_warning);
+        let warnings = Vec::from_iter(time::warning("expires_in", warning));
         let expires_at = expires_in
             .map(|text| time::after(now, &text, MAX_DAYS))
             .transpose();
@@ -137,6 +143,7 @@ impl Control {
             return Ok(NewToken {
                 secret: None,
                 token,
+                warnings,
             });
         }
         let secret = format!("{PREFIX}{}", random_hex::<32>()?);
@@ -146,6 +153,7 @@ impl Control {
         Ok(NewToken {
             secret: Some(secret),
             token,
+            warnings,
         })
     }
 

@@ -73,6 +73,30 @@ contract! {
         assert_eq!(column(&list(ADMIN, ""), "state"), ["cancelled", "waiting", "cancelled"]);
     }
 
+    fn typed_times_and_rates_are_resolved_and_ambiguous_ones_get_warnings(site) {
+        let process = site.start();
+        site.create_history();
+        with_destination(&process, "acme");
+        let preview = |filter| process.admin("POST tenants/acme/replays?dry_run=true", &json!({ "filter": filter }), 200);
+        for since in [json!("2 hours ago"), json!("2027-01-15T11:30+05:30"), json!(1_799_992_800)] {
+            assert_eq!(preview(json!({ "since": since }))["since"], "2027-01-15T06:00:00.000Z");
+        }
+        assert_eq!(preview(json!({ "since": "today", "until": "2027-01-15" }))["until"], "2027-01-16T00:00:00.000Z");
+        let job = process.admin("POST tenants/acme/replays", &json!({ "filter": {}, "rate": "600/M" }), 201);
+        assert_eq!(job["rate"], 10);
+        let search = |query| process.get(&format!("tenants/acme/events?{query}"));
+        assert_eq!(search("since=2027-01-15T07:00:00+01:00&until=2027-01-15T06:01Z").get("warnings"), None);
+        for (response, expected) in [
+            (job, "months"),
+            (preview(json!({ "since": "1M" })), "months"),
+            (search("until=1M"), "months"),
+            (search("since=1h&until=2h"), "nothing can match"),
+            (process.admin("POST tokens", &json!({ "name": "n", "role": "viewer", "expires_in": "30M" }), 201), "months"),
+        ] {
+            assert!(response["warnings"][0]["message"].to_string().contains(expected), "{response}");
+        }
+    }
+
     fn a_rejection_is_shown_to_its_tenant_without_internal_causes(site) {
         let (process, delivery) = (site.start(), site.create_history());
         let (token, other) = (process.tenant("acme"), process.tenant("acm"));
@@ -86,7 +110,7 @@ contract! {
         for query in ["source=y".into(), format!("after={delivery}")] {
             assert_eq!(process.get(&format!("tenants/acme/rejections?{query}"))["items"], json!([]));
         }
-        for (query, status, field) in [("sorce=x", 400, "sorce"), ("after=1", 400, "after"), ("limit=0", 400, "limit"), ("since=today", 400, "since"), ("field=a", 422, "field"), ("id=%00", 422, "id")] {
+        for (query, status, field) in [("sorce=x", 400, "sorce"), ("after=1", 400, "after"), ("limit=0", 400, "limit"), ("since=soon", 400, "since"), ("field=a", 422, "field"), ("id=%00", 422, "id")] {
             assert_eq!(process.admin(&format!("GET tenants/acme/events?{query}"), &json!({}), status)["errors"][0]["field"], field);
         }
     }

@@ -1,7 +1,7 @@
 //! The thread that writes the buffered records and the counts, stores gaps, and maintains the partitions.
 
 use std::sync::{Arc, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use super::buffer::{Batch, Change, Target};
 use super::{FLUSH_TIMEOUT, Shared};
@@ -140,6 +140,11 @@ impl Writer {
         loop {
             let change = shared.buffer().change.take();
             if let Some(Change(target)) = change {
+                if let (Some((_, Some(before))), Some((_, Some(after)))) = (&self.target, &target)
+                    && let Some(warning) = shortened(*before, *after, shared.clock.wall_ms())
+                {
+                    tracing::warn!("{warning}");
+                }
                 (self.target, self.store) = (target, None);
             }
             let (was_open, attempt_began) = (self.store.is_some(), Instant::now());
@@ -219,6 +224,18 @@ impl Writer {
     }
 }
 
+/// Describes the events that a change of the retention deletes, if there can be any.
+fn shortened(before: Retention, after: Retention, now: u64) -> Option<String> {
+    (after.max_age < before.max_age).then(|| {
+        format!(
+            "`history.retention` was shortened from {} to {}, so the events that arrived before {} are deleted from the history",
+            humantime::format_duration(before.max_age),
+            humantime::format_duration(after.max_age),
+            humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(after.cutoff(now))),
+        )
+    })
+}
+
 fn maintain(shared: &Shared, store: &mut HistoryStore, retention: Retention) -> Result<()> {
     let result = store.maintain(retention, shared.clock.wall_ms())?;
     shared.metrics.size.set(result.size.cast_signed());
@@ -238,4 +255,24 @@ fn store_gap(shared: &Shared, store: &mut HistoryStore) -> Result<()> {
         shared.buffer().gap_is_stored((id, gap));
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_shorter_retention_names_the_events_that_it_deletes() {
+        let minutes = |count| Retention {
+            max_age: Duration::from_mins(count),
+            max_size: 1,
+        };
+        let change_to = |count| shortened(minutes(60), minutes(count), 1_798_812_000_000);
+        assert!(
+            change_to(3)
+                .unwrap()
+                .contains("before 2027-01-01T13:57:00Z")
+        );
+        assert_eq!([60, 61].map(change_to), [None, None]);
+    }
 }

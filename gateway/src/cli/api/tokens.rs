@@ -77,9 +77,16 @@ impl ApiCommand for TokensCommand {
                 let settings = json!({ "name": name, "role": role, "tenant": tenant, "expires_in": expires_in });
                 let body = client.call(Method::POST, "tokens", &settings)?;
                 client.print(&body, out, |out| {
+                    let expiry = match body["token"]["expires_at"].as_str() {
+                        Some(time) => {
+                            format!("expires at {}", hookgate_message::escape::line(time))
+                        }
+                        None => "never expires".to_owned(),
+                    };
+                    print::warnings(&body, err)?;
                     writeln!(
                         err,
-                        "created the token {}; its secret is shown only once",
+                        "created the token {}, which {expiry}; its secret is shown only once",
                         print::text(&body["token"]["id"])
                     )?;
                     writeln!(out, "{}", print::text(&body["secret"]))

@@ -2,7 +2,7 @@
 
 use std::io::Write;
 
-use hookgate_consumer::hosted::commands::parse_time;
+use hookgate_config::units::{Moment, Period, flag};
 use hookgate_history::{EventSummary, Filter, Gap, HistoryStore, MAX_PAGE, Order, State};
 
 use super::{SourceFilter, time, trimmed};
@@ -28,12 +28,12 @@ pub struct EventFilter {
     /// Only events that have reached this destination or its backlog; `--state` then applies to it alone
     #[arg(long, value_name = "NAME", value_parser = trimmed)]
     pub destination: Option<String>,
-    /// Only events that arrived at or after this time: 2026-01-31T12:00:00Z, 2026-01-31, or an age such as 7d
-    #[arg(long, value_name = "TIME", value_parser = parse_time)]
-    since: Option<u64>,
-    /// Only events that arrived before this time
-    #[arg(long, value_name = "TIME", value_parser = parse_time)]
-    until: Option<u64>,
+    /// Only events that arrived at or after this time: 2026-01-31T12:00+01:00, 2026-01-31, today, Unix time, or an age such as 7d
+    #[arg(long, value_name = "TIME", value_parser = flag::time)]
+    since: Option<Moment>,
+    /// Only events that arrived before this time; the same date as in --since selects that whole day
+    #[arg(long, value_name = "TIME", value_parser = flag::time)]
+    until: Option<Moment>,
     /// Only events with this value at a JSON pointer that their source names in `search`; can be repeated
     #[arg(long, value_name = "POINTER=VALUE", value_parser = field)]
     pub field: Vec<(String, String)>,
@@ -48,15 +48,18 @@ fn field(text: &str) -> Result<(String, String), &'static str> {
 }
 
 impl EventFilter {
+    /// Returns the filter, and warns if its period is empty.
     pub(super) fn filter(&self) -> Filter {
+        let period = Period::new(self.since, self.until);
+        flag::warn(period.warning());
         Filter {
             kind: self.kind.clone(),
             id: self.id.clone(),
             key: self.key.clone(),
             state: self.state,
             destination: self.destination.clone(),
-            since: self.since,
-            until: self.until,
+            since: period.since,
+            until: period.until,
             fields: self.field.clone(),
             ..self.within.filter()
         }

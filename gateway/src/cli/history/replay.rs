@@ -29,8 +29,8 @@ pub struct ReplayCommand {
     /// Send the events only to this destination [default: the one in --destination, or else those of the current routes]
     #[arg(long, value_name = "NAME", value_parser = trimmed)]
     to: Option<String>,
-    /// The maximum number of attempts per second; 0 for no limit
-    #[arg(long, value_name = "N", default_value_t = 100)]
+    /// The maximum number of attempts per second, or a rate such as 600/m; 0 for no limit
+    #[arg(long, value_name = "N", default_value_t = 100, value_parser = hookgate_config::units::flag::rate)]
     rate: u32,
     /// Send new idempotency keys, so that an idempotent application processes the events again
     #[arg(long)]

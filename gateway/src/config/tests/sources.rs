@@ -132,3 +132,29 @@ fn what_the_source_says_goes_before_what_the_plugin_says() {
     assert_eq!(policy.ordering, Ordering::Source);
     assert_eq!(policy.max_future, Duration::from_secs(1));
 }
+
+#[test]
+fn months_and_short_retentions_get_warnings_but_sizes_and_text_do_not() {
+    let world = github(
+        "claim_ttl = '2M'\nmax_body = '1M'\noptions.retention = '1m'\n[limits]\nrate = '600/M'\n[history]\nretention = '59m'\n\
+         [queue.embedded]\nretention = '1H'\n[destinations.app]\nurl = 'http://127.0.0.1/'\nretry.max_age = '1M'\n[[routes]]\nto = ['app']",
+    );
+    let problems = world.load().unwrap().problems;
+    let mut paths: Vec<_> = problems
+        .iter()
+        .filter(|problem| {
+            problem.what.contains("months") || problem.what.contains("less than an hour")
+        })
+        .map(|problem| problem.path.to_string())
+        .collect();
+    paths.sort();
+    assert_eq!(
+        paths,
+        [
+            "destinations.app.retry.max_age",
+            "history.retention",
+            "limits.rate",
+            "tenants.acme.sources.gh.claim_ttl"
+        ]
+    );
+}

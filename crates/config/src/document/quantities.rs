@@ -1,0 +1,88 @@
+//! Warns of durations and rates that are valid, but probably not what their author meant.
+
+use std::time::Duration;
+
+use serde::de::DeserializeOwned;
+use toml::de::{DeTable, DeValue};
+use toml::{Table, Value};
+
+use crate::problem::{KeyPath, Problem, Problems};
+use crate::units::{EventRate, parse_duration, unit_warning};
+
+/// One step on the path to a value.
+pub(super) enum Step<'a> {
+    Key(&'a str),
+    Index(usize),
+}
+
+/// Checks every value in `table`, which is at `path` in a file of the type `T`.
+pub(super) fn check<'a, T: DeserializeOwned>(
+    table: &'a DeTable<'_>,
+    path: &mut Vec<Step<'a>>,
+    problems: &mut Problems,
+) {
+    for (key, value) in table {
+        path.push(Step::Key(key.get_ref()));
+        check_value::<T>(value.get_ref(), path, problems);
+        path.pop();
+    }
+}
+
+fn check_value<'a, T: DeserializeOwned>(
+    value: &'a DeValue<'_>,
+    path: &mut Vec<Step<'a>>,
+    problems: &mut Problems,
+) {
+    match value {
+        DeValue::Table(table) => check::<T>(table, path, problems),
+        DeValue::Array(list) => {
+            for (index, element) in list.iter().enumerate() {
+                path.push(Step::Index(index));
+                check_value::<T>(element.get_ref(), path, problems);
+                path.pop();
+            }
+        }
+        DeValue::String(text) => {
+            if let Some(warning) = warning(path, text).filter(|_| is_quantity::<T>(path)) {
+                let path = path
+                    .iter()
+                    .fold(KeyPath::default(), |path, step| match step {
+                        Step::Key(key) => path.then(key),
+                        Step::Index(index) => path.element(*index),
+                    });
+                problems.add(Problem::warning(path, warning));
+            }
+        }
+        _ => {}
+    }
+}
+
+fn warning(path: &[Step<'_>], text: &str) -> Option<&'static str> {
+    let is_short = |time: Duration| !time.is_zero() && time < Duration::from_hours(1);
+    if matches!(path.last(), Some(Step::Key(key)) if key.ends_with("retention"))
+        && parse_duration(text).is_some_and(is_short)
+    {
+        return Some(
+            "this retention is less than an hour, and everything older is deleted\n\
+             hint: `m` means minutes; write a longer time as \"30days\" or \"3months\"",
+        );
+    }
+    unit_warning(text)
+        .filter(|_| parse_duration(text).is_some() || EventRate::parse(text).is_some())
+}
+
+/// Returns whether `T` has a duration or a rate at `path`, since `"1M"` may also be a size or plain text. Serde reveals a
+/// key's type only in an error, so this deserializes a file that has nothing but an invalid value there.
+fn is_quantity<T: DeserializeOwned>(path: &[Step<'_>]) -> bool {
+    let file = path
+        .iter()
+        .rfold(Value::from("?"), |value, step| match step {
+            Step::Key(key) => Table::from_iter([((*key).to_owned(), value)]).into(),
+            Step::Index(_) => Value::Array(vec![value]),
+        });
+    T::deserialize(file).is_err_and(|error| {
+        ["is not a duration", "is not a rate"]
+            .iter()
+            .any(|kind| error.message().contains(kind))
+    })
+}

@@ -1,0 +1,95 @@
+//! Tests the spellings of times, durations and rates.
+
+use super::*;
+
+const HOUR: u64 = 3_600_000;
+
+/// 2027-01-01T14:00:00Z.
+const TIME: u64 = 1_798_812_000_000;
+
+fn moment(text: &str) -> Option<Moment> {
+    Moment::parse(text, TIME + 2 * HOUR).ok()
+}
+
+#[test]
+fn a_time_is_read_as_people_type_it() {
+    let same = "2027-01-01T14:00:00Z|2027-01-01t14:00:00.000123z|2027-01-01T14:00Z| 2027-01-01 14:00 |2027-01-01 14:00:00 UTC|\
+        2027-01-01T19:30:00+05:30|2027-01-01T19:30:00 05:30|2027-01-01 6:00 -0800|2027-01-01 15:00:00+01|2027-01-01 15:00 GMT+1|\
+        1798812000|1798812000000|2H|2 hours ago|120 Minutes AGO|2 h ago|1h 60m";
+    let others = [
+        ("1798812000.25", TIME + 250),
+        ("2027-01-01", TIME - 14 * HOUR),
+        ("Today", TIME - 14 * HOUR),
+        ("yesterday", TIME - 38 * HOUR),
+        ("tomorrow", TIME + 10 * HOUR),
+        ("just now", TIME + 2 * HOUR),
+        ("1M ago", TIME + 2 * HOUR - 2_630_016_000),
+        ("0001-01-01T00:00:00Z", 0),
+        ("9999-12-31T23:00:00-08:00", Moment::LAST),
+    ];
+    for (text, expected) in same.split('|').map(|text| (text, TIME)).chain(others) {
+        assert_eq!(
+            moment(text).map(|time| time.millis),
+            Some(expected),
+            "{text}"
+        );
+    }
+}
+
+#[test]
+fn an_unclear_time_is_rejected() {
+    let all = "|soon|ago|2026|20270101|202701011400|2027-02-30|1900-02-29|01/02/2027|2027-01-01 14|2027-01-01 2:00 PM|\
+        2027-01-01 14:00 CET|2027-01-01T14:00+24:00|2027-01-01T14:00+|2027-01-0é|2027-01-01T14:00+1é1";
+    for text in all.split('|') {
+        assert_eq!(moment(text), None, "{text}");
+    }
+}
+
+#[test]
+fn only_the_same_day_at_both_ends_selects_that_day() {
+    for (since, until, hours) in [
+        ("2027-01-01", "today", 24),
+        ("2027-01-01", "2027-01-02", 24),
+        ("2027-01-01T00:00Z", "2027-01-01T00:00Z", 0),
+        ("1h", "2h", 0),
+    ] {
+        let period = Period::new(moment(since), moment(until));
+        assert_eq!(
+            period.until.unwrap().saturating_sub(period.since.unwrap()),
+            hours * HOUR
+        );
+        assert_eq!(period.warning().is_some(), hours == 0, "{since}");
+    }
+}
+
+#[test]
+fn a_capital_m_keeps_its_meanings_and_gets_a_warning() {
+    assert_eq!(parse_duration("30M"), parse_duration("30 Months"));
+    assert_eq!(parse_duration("5 MIN"), Some(Duration::from_mins(5)));
+    assert_eq!(EventRate::parse_whole("600/M"), Ok(10));
+    for (text, meaning) in [
+        ("1h30M", "means months"),
+        ("1 M ago", "means months"),
+        ("600/M", "means minutes"),
+    ] {
+        assert!(unit_warning(text).unwrap().contains(meaning), "{text}");
+    }
+    assert_eq!(
+        ["30m", "5 Minutes", "5MS", "1Month", "600/Min"].map(unit_warning),
+        [None; 5]
+    );
+}
+
+#[test]
+fn a_printed_duration_is_read_back() {
+    for duration in (0..18).map(|power| Duration::from_nanos(11_u64.pow(power))) {
+        assert_eq!(parse_duration(&shown(duration)), Some(duration));
+    }
+}
+
+#[test]
+fn a_slow_rate_never_becomes_unlimited() {
+    let rates =
+        ["0", "100 per second", "100/m", "30/m"].map(|text| EventRate::parse_whole(text).ok());
+    assert_eq!(rates, [Some(0), Some(100), Some(1), None]);
+}
