@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
+use hookgate_plugin_host::ordering::KeyLocator;
 use hookgate_plugin_host::{Plugin, SourceSetup};
 use http::HeaderName;
 use rpds::HashTrieMapSync;
@@ -273,6 +274,8 @@ pub struct IdentityRules {
     /// The query string of the source's `public_url`. A request with the same parameters in a different order has the
     /// same content.
     pub told_query: Option<String>,
+    /// The location of an ordering key that takes precedence over the plugin's. It has no effect on deduplication.
+    pub ordering_key: Option<KeyLocator>,
 }
 
 /// The reason why a source is unavailable, for reporting to the operator.

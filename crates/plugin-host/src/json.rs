@@ -59,6 +59,15 @@ pub fn lookup(document: &[u8], pointers: &[impl AsRef<str>]) -> Vec<LookupResult
         .collect()
 }
 
+/// Returns every value that a pointer refers to. The token `*` matches every element of an array.
+pub(crate) fn lookup_each<'a>(
+    document: &'a [u8],
+    pointer: &str,
+) -> impl Iterator<Item = JsonValue> + use<'a> {
+    let all = spans(document, &[pointer]).into_iter();
+    all.filter_map(|span| value(&document[span]).ok())
+}
+
 /// Returns the byte ranges of the values that the pointers refer to, omitting lookups that fail or are ambiguous. The
 /// token `*` matches every element of an array.
 fn spans(document: &[u8], pointers: &[impl AsRef<str>]) -> Vec<Range<usize>> {

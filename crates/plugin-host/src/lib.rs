@@ -13,6 +13,7 @@
 //! | [`crypto`], [`encoding`], [`json`] | the implementation of those functions |
 //! | [`keys`] | public keys and certificates that are fetched by URL |
 //! | [`mismatch`] | diagnosis of signatures that do not match |
+//! | [`ordering`] | an ordering key that the source chooses instead of the plugin |
 //! | [`transform`] | runs transforms, filters and templates for the worker |
 //! | [`sample`] | signed sample requests, for checking a source's configuration |
 
@@ -29,6 +30,7 @@ pub mod keys;
 mod limits;
 pub mod manifest;
 pub mod mismatch;
+pub mod ordering;
 pub mod preset;
 pub mod sample;
 mod sandbox;

@@ -130,6 +130,8 @@ pub struct Manifest {
     /// Whether one delivery can contain several events. Such a batch is queued as one message.
     #[serde(default)]
     pub batch: bool,
+    /// A short description of the ordering key that the plugin chooses, if no option determines it.
+    pub ordered_by: Option<String>,
     /// Whether the scheme signs the URL that the provider called.
     #[serde(default)]
     pub needs_public_url: bool,

@@ -119,6 +119,7 @@ fn provider(manifest: &Manifest, file: Option<&Path>) -> Value {
         "event": manifest.known_by(),
         "identity": manifest.identity(),
         "not_signed": manifest.not_signed(),
+        "ordering_key": manifest.default_key(),
         "notes": manifest.notes,
         "schemes": manifest.schemes,
         "scheme": manifest.scheme(),

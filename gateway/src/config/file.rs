@@ -327,6 +327,12 @@ pub(crate) struct Source {
     /// Which events stay in order in the queue. `"key"` (default): events with the same ordering key. `"source"`: all
     /// events of the source. `"none"`: no order is kept.
     pub ordering: Ordering,
+    /// Where the ordering key is: `"json:/data/object/customer"`, `"form:NAME"`, `"header:NAME"`, `"query:NAME"`, or
+    /// `"json-each:/LIST/*/FIELD"` for a value that a batch's items share. Pointers also find JSON in a form's field. Separate up
+    /// to 8 alternatives with vertical bars. If each is missing, null, blank, ambiguous, an object or a list, the plugin's key
+    /// applies. After a change, new events can overtake those that wait under their old keys. A destination with
+    /// `first_sequence` needs the key within which the provider counts. Default: [the plugin's key](providers.md).
+    pub ordering_key: Option<String>,
     /// Which bytes the provider signs when a body has a `Content-Encoding` (gzip, deflate or br). `"wire"`: the bytes
     /// as sent. `"decoded"`: the decompressed bytes. Default: the plugin's setting, or else `"wire"`. The queue message
     /// always contains the bytes as sent.

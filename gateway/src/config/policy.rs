@@ -359,9 +359,16 @@ pub(super) fn identity(
     let hidden = places.flat_map(|places| places.split('|'));
     let hidden = hidden.filter_map(|place| place.strip_prefix("query:"));
     let headers = manifest.content_headers.iter();
+    let mut unsigned = manifest.unsigned(options);
+    if let Some(key) = &source.ordering_key
+        && !key.alternatives().all(|at| manifest.signs(options, at))
+    {
+        unsigned.insert(EventPart::Ordering);
+    }
     IdentityRules {
+        ordering_key: source.ordering_key.clone(),
         id_per_attempt: manifest.id_per_attempt && !replaces_id,
-        unsigned: manifest.unsigned(options).into_iter().collect(),
+        unsigned: unsigned.into_iter().collect(),
         varying: manifest.varying.clone(),
         content_headers: headers.filter_map(|name| name.parse().ok()).collect(),
         hidden_parameters: hidden.map(str::to_owned).collect(),

@@ -15,6 +15,7 @@ use hookgate_net::proxy::Proxy;
 use hookgate_payloads::PayloadLocation;
 use hookgate_plugin_host::crypto::KeyForm;
 use hookgate_plugin_host::keys::HostPattern;
+use hookgate_plugin_host::ordering::KeyLocator;
 use hookgate_plugin_host::{SandboxLimits, SignedBody};
 
 use super::api::ApiSettings;
@@ -397,6 +398,8 @@ pub struct SourceSettings {
     pub sign_challenges: bool,
     /// The scope within which events stay in order.
     pub ordering: Ordering,
+    /// The location of the ordering key. If `None`, the plugin decides.
+    pub ordering_key: Option<KeyLocator>,
     /// Whether the compressed or the decompressed body is signed. If `None`, the plugin decides.
     pub signed_body: Option<SignedBody>,
     /// The maximum age of a signature's timestamp. If `None`, the plugin decides.

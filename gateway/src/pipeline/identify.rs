@@ -71,6 +71,12 @@ impl<B: Backend> Gateway<B> {
         // An empty id means that the delivery has an id that the plugin cannot read. The event is then identified by
         // its content.
         event.id = event.id.filter(|id| !id.is_empty());
+        if let Some(locator) = &rules.ordering_key
+            && let Some(chosen) = locator.find(&delivery, &verified)
+        {
+            // Like an id, a very long key is replaced by its digest.
+            event.ordering_key = event_id(&chosen).map(String::from);
+        }
         let given = event.id.as_deref().filter(|_| !rules.id_per_attempt);
         let is_single = delivers_repeats
             || (given.is_none() && !has_content(&delivery, &event, &verified, rules));

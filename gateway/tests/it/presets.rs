@@ -392,9 +392,17 @@ fn the_list_of_providers_is_made_of_the_manifests() {
         let schemes = scheme + if manifest.batch { " (batch)" } else { "" };
         let retries = manifest.retries().unwrap_or_else(|| "unknown".into());
         let handshake = manifest.handshake.as_deref().unwrap_or_default();
+        let key = manifest
+            .default_key()
+            .unwrap_or_else(|| panic!("{name} does not declare its ordering key"));
+        let key = if key.contains(':') || key.starts_with('/') {
+            format!("`{}`", key.replace('|', "` or `"))
+        } else {
+            key.to_owned()
+        };
         writeln!(
             page,
-            "| [`{name}`]({documentation}) | {schemes} | {known} | {checked} | {needs} | {} | {} | {retries} | {handshake} |",
+            "| [`{name}`]({documentation}) | {schemes} | {known} | {checked} | {needs} | {} | {} | {retries} | {handshake} | {key} |",
             manifest.identity(),
             manifest.not_signed().join(", ")
         )

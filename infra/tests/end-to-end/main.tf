@@ -212,6 +212,7 @@ module "configuration" {
         options            = { header = "X-Signature", prefix = "\"h1\"=\\", id = "json:/id", ordering_key = "json:/customer/ä" }
         sign_challenges    = true
         ordering           = "key"
+        ordering_key       = "json:/customer/ä"
         max_age            = "10m"
         max_future         = "1m"
         no_event_id        = "reject"

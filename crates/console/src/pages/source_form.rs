@@ -155,6 +155,9 @@ fn handling() -> Section {
                 "Events stay in order by",
                 InputKind::Select(&["key", "source", "none"]),
             ),
+            Input::new(&["ordering_key"], "Take the key from", InputKind::Text)
+                .example("json:/data/object/customer")
+                .help("Also form:NAME, header:NAME or query:NAME. An event without this value has the provider's default key."),
             Input::new(&["max_age"], "Maximum age of a signature", InputKind::Text).example("300s"),
             Input::new(
                 &["store_bodies"],

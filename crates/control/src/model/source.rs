@@ -28,6 +28,8 @@ pub(crate) struct SourceSettings {
     pub sign_challenges: Option<bool>,
     /// Which events stay in order: `key`, `source` or `none`.
     pub ordering: Option<String>,
+    /// Where the ordering key is, such as `json:/data/object/customer`. An event without that value has the plugin's key.
+    pub ordering_key: Option<String>,
     /// Which bytes of a compressed body are signed: `wire` or `decoded`.
     pub signed_body: Option<String>,
     /// The maximum age of a signature, such as `300s`.
@@ -91,6 +93,7 @@ impl SourceSettings {
         "key_hosts",
         "sign_challenges",
         "ordering",
+        "ordering_key",
         "signed_body",
         "max_age",
         "max_future",

@@ -131,6 +131,28 @@ impl Manifest {
             .collect()
     }
 
+    /// Returns whether the signature is known to cover the value at a locator that the host reads.
+    pub fn signs(&self, options: &BTreeMap<String, String>, locator: &str) -> bool {
+        if self.says_how() {
+            return self.covers(options, locator);
+        }
+        !self.unsigned.contains(&EventPart::Body) && is_in("{body}", locator, None, None)
+    }
+
+    /// Describes the ordering key with the default options. Returns `None` if the manifest does not declare it.
+    pub fn default_key(&self) -> Option<&str> {
+        let option = self
+            .options
+            .iter()
+            .find(|option| option.name == "ordering_key");
+        let locator = option
+            .and_then(|option| option.default.as_deref())
+            .filter(|text| !text.is_empty());
+        locator
+            .or(self.ordered_by.as_deref())
+            .or(option.map(|_| "none"))
+    }
+
     /// Returns whether the provider's events have ids with the default options.
     pub fn has_id(&self) -> bool {
         let named = |option: &OptionSpec| option.name == "id" && option.default.is_some();

@@ -81,6 +81,10 @@ fn one_by_one(manifest: &Manifest) -> Vec<(&'static str, String)> {
         ("accepted with", unit(manifest.accepted_status, "")),
         ("promises", promises(manifest).join(", ")),
         ("known by", manifest.known_by()),
+        (
+            "ordering key",
+            manifest.default_key().unwrap_or_default().into(),
+        ),
         ("keys from", manifest.key_hosts.join(", ")),
         ("needs", needs.unwrap_or_default().into()),
     ];

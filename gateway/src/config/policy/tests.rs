@@ -25,6 +25,7 @@ fn source() -> SourceSettings {
         public_url: None,
         options: BTreeMap::new(),
         ordering: Ordering::Key,
+        ordering_key: None,
         signed_body: None,
         max_age: None,
         max_future: 300 * S,

@@ -37,16 +37,20 @@ pub(super) fn unknown_ones(
     path: &KeyPath,
 ) -> impl Iterator<Item = Problem> {
     let known = || manifest.options.iter().map(|option| option.name.as_str());
-    // A plugin that declares no options may still read some.
-    let lists_some = !manifest.options.is_empty();
     let unknown = source
         .options
         .keys()
-        .filter(move |name| lists_some && !known().any(|k| k == *name));
+        .filter(move |name| !known().any(|k| k == *name));
     unknown.map(move |name| {
         let what = format!("the plugin `{}` has no option of that name", manifest.name);
         let problem = Problem::warning(path.then("options").then(name), what);
-        problem.hint(nearest(name, "its options", known()))
+        problem.hint(if name == "ordering_key" {
+            "set `ordering_key` on the source itself, not among its options".to_owned()
+        } else if manifest.options.is_empty() {
+            "remove the option, because the plugin declares none".to_owned()
+        } else {
+            nearest(name, "its options", known())
+        })
     })
 }
 

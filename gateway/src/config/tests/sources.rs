@@ -137,7 +137,7 @@ fn what_the_source_says_goes_before_what_the_plugin_says() {
 fn months_and_short_retentions_get_warnings_but_sizes_and_text_do_not() {
     let world = github(
         "claim_ttl = '2M'\nmax_body = '1M'\noptions.retention = '1m'\n[limits]\nrate = '600/M'\n[history]\nretention = '59m'\n\
-         [queue.embedded]\nretention = '1H'\n[destinations.app]\nurl = 'http://127.0.0.1/'\nretry.max_age = '1M'\n[[routes]]\nto = ['app']",
+         [queue.embedded]\nretention = '1H'\n[destinations.app]\nurl = 'http://127.0.0.1/'\nbreaker_rest = '1M'\n[[routes]]\nto = ['app']",
     );
     let problems = world.load().unwrap().problems;
     let mut paths: Vec<_> = problems
@@ -151,10 +151,50 @@ fn months_and_short_retentions_get_warnings_but_sizes_and_text_do_not() {
     assert_eq!(
         paths,
         [
-            "destinations.app.retry.max_age",
+            "destinations.app.breaker_rest",
             "history.retention",
             "limits.rate",
             "tenants.acme.sources.gh.claim_ttl"
         ]
     );
+}
+
+#[test]
+fn an_ordering_key_or_option_that_would_be_ignored_is_reported() {
+    for (lines, expected) in [
+        ("options.ordering_key = 'json:/c'", "on the source itself"),
+        ("options.colour = 'red'", "has no option of that name"),
+        (
+            "ordering_key = 'customer'",
+            "error: tenants.acme.sources.gh.ordering_key",
+        ),
+        (
+            "ordering_key = 'json:/c'\nordering = 'none'",
+            "no effect on the order",
+        ),
+    ] {
+        let report = github(lines).report();
+        assert!(report.contains(expected), "{report}");
+    }
+}
+
+#[test]
+fn an_ordering_key_from_an_unsigned_header_is_marked_as_unsigned() {
+    for (locator, is_unsigned) in [("json:/c", false), ("json:/c|header:X-Shop", true)] {
+        let tenants = github(&format!("ordering_key = '{locator}'")).tenants();
+        let rules = &tenants
+            .find("acme", "gh")
+            .unwrap()
+            .state
+            .as_ref()
+            .unwrap()
+            .identity;
+        assert!(rules.ordering_key.is_some());
+        assert_eq!(
+            rules
+                .unsigned
+                .contains(&crate::delivery::EventPart::Ordering),
+            is_unsigned
+        );
+    }
 }

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use hookgate_plugin_host::json::is_pointer;
 use hookgate_plugin_host::keys::HostPattern;
+use hookgate_plugin_host::ordering::KeyLocator;
 
 use super::{fixed, public_url};
 use crate::config::problem::{KeyPath, Problem, Problems};
@@ -11,7 +12,7 @@ use crate::config::senders::SenderSettings;
 use crate::config::settings::{SourceSettings, TOLERANCE, source_path};
 use crate::config::units::Ttl;
 use crate::config::{Config, Redelivery, SecretRefs, Source};
-use crate::delivery::Name;
+use crate::delivery::{Name, Ordering};
 use crate::tenants::{SourceHistory, TenantLimits};
 
 /// The maximum number of JSON pointers in `search`.
@@ -31,6 +32,7 @@ pub(super) fn sources(
             // skipped, because further errors would only be consequences.
             if !problems.has_error_at(&path) {
                 check_source(written, &path, problems);
+                check_ordering_key(written, path.then("ordering_key"), problems);
                 check_search(&written.search, &path.then("search"), problems);
             }
             if let Some(url) = &written.public_url {
@@ -118,6 +120,19 @@ fn check_source(source: &Source, path: &KeyPath, problems: &mut Problems) {
     }
 }
 
+fn check_ordering_key(source: &Source, path: KeyPath, problems: &mut Problems) {
+    match source.ordering_key.as_deref().map(KeyLocator::parse) {
+        Some(Err(error)) => problems.add_new(Problem::error(path, error.to_string())),
+        Some(Ok(Some(_))) if source.ordering != Ordering::Key => {
+            problems.add_new(Problem::warning(
+                path,
+                "the ordering key has no effect on the order unless `ordering` is \"key\"",
+            ))
+        }
+        _ => {}
+    }
+}
+
 fn check_search(pointers: &[String], path: &KeyPath, problems: &mut Problems) {
     if pointers.len() > MAX_SEARCH_FIELDS {
         let what = format!("the list must not have more than {MAX_SEARCH_FIELDS} pointers");
@@ -161,6 +176,10 @@ fn source_settings(
             .map(|(name, value)| (name.clone(), option(value)))
             .collect(),
         ordering: source.ordering,
+        ordering_key: source
+            .ordering_key
+            .as_deref()
+            .and_then(|text| KeyLocator::parse(text).ok()?),
         signed_body: source.signed_body,
         max_age: source.max_age.map(|time| time.0),
         max_future: source.max_future.map_or(TOLERANCE, |time| time.0),

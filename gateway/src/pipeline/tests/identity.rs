@@ -1,5 +1,7 @@
 //! Tests event identity: distinct events are never dropped, and recognizable duplicates are never sent twice.
 
+use hookgate_plugin_host::ordering::KeyLocator;
+
 use super::*;
 use crate::delivery::Event;
 
@@ -265,3 +267,23 @@ on_both!(
     events_of_one_id_each_have_their_own_first_answer,
     each_its_own_answer
 );
+
+#[tokio::test]
+async fn a_chosen_ordering_key_falls_back_to_the_plugins_and_leaves_duplicates_alone() {
+    let mut rig = memory();
+    rig.says(Ok(Verdict::Accept(Event {
+        ordering_key: Some("invoice".into()),
+        ..Event::default()
+    })));
+    assert!(is_new(&rig.deliver(r#"{"customer":"ann"}"#).await));
+    rig.identity.ordering_key = KeyLocator::parse("json:/customer").unwrap();
+    assert!(!is_new(&rig.deliver(r#"{"customer":"ann"}"#).await));
+    assert!(is_new(&rig.deliver(r#"{"customer":"bob"}"#).await));
+    assert!(is_new(&rig.deliver(r#"{"customer":null}"#).await));
+    let messages = rig.messages();
+    assert_eq!(messages.len(), 3);
+    for (stored, key) in messages.iter().zip(["invoice", "bob", "invoice"]) {
+        assert_eq!(stored.message.attribute("ce-subject"), Some(key));
+        assert!(stored.message.group_id.ends_with(key));
+    }
+}

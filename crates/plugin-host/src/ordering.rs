@@ -1,0 +1,258 @@
+//! Reads the ordering key that a source has chosen. The host does this after authentication, so it works with every plugin.
+
+use std::borrow::Cow;
+
+use bytes::Bytes;
+use hookgate_net::body::multipart;
+use http::{HeaderName, HeaderValue};
+
+use crate::delivery::{Delivery, Verification, redact, url};
+use crate::grammar::{Grammar, LocatorKind, Locators, alternatives};
+use crate::json::{self, JsonValue};
+
+/// The maximum number of alternatives. Each one may cost a pass over the body.
+const MAX_ALTERNATIVES: usize = 8;
+
+/// The number of fields of a form or query that are searched.
+const MAX_FIELDS: usize = 10_000;
+
+/// A source's `ordering_key`: one or more locators, separated by `|`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct KeyLocator(Vec<String>);
+
+/// The reason why an `ordering_key` is invalid.
+#[derive(Debug, thiserror::Error)]
+pub enum KeyLocatorError {
+    /// The text is not a list of supported locators.
+    #[error(
+        "{0}\nhint: write json:/POINTER, json-each:/LIST/*/FIELD, form:NAME, header:NAME or query:NAME, with | between alternatives"
+    )]
+    Syntax(String),
+    /// There are too many alternatives.
+    #[error("the value must not have more than {MAX_ALTERNATIVES} alternatives")]
+    TooMany,
+    /// A `json:` locator has a wildcard.
+    #[error(
+        "json: finds one value, and has no wildcard\nhint: for a batch, write json-each:/LIST/*/FIELD"
+    )]
+    Wildcard,
+    /// The key would reveal a header that messages omit.
+    #[error(
+        "this header is never forwarded, because it may contain a credential or describes the connection"
+    )]
+    Withheld,
+}
+
+impl KeyLocator {
+    /// Parses the setting. Returns `None` if it is blank.
+    pub fn parse(text: &str) -> Result<Option<Self>, KeyLocatorError> {
+        use LocatorKind::{Form, Header, Json, JsonEach, Query};
+        let text = text.trim();
+        let grammar = Grammar::Locator(Locators {
+            kinds: vec![Json, JsonEach, Form, Header, Query],
+            several: false,
+            either: true,
+            words: Vec::new(),
+        });
+        grammar
+            .check(text)
+            .map_err(|error| KeyLocatorError::Syntax(error.what))?;
+        let all = alternatives(text);
+        if all.len() > MAX_ALTERNATIVES {
+            return Err(KeyLocatorError::TooMany);
+        }
+        if all
+            .iter()
+            .any(|one| one.starts_with("json:") && one.contains("/*/"))
+        {
+            return Err(KeyLocatorError::Wildcard);
+        }
+        let mut headers = grammar
+            .headers(text)
+            .into_iter()
+            .flat_map(HeaderName::try_from);
+        if headers.any(|name| redact::is_withheld(&name)) {
+            return Err(KeyLocatorError::Withheld);
+        }
+        Ok((!text.is_empty()).then(|| Self(all.into_iter().map(str::to_owned).collect())))
+    }
+
+    /// Returns the locators, in order.
+    pub fn alternatives(&self) -> impl Iterator<Item = &str> {
+        self.0.iter().map(String::as_str)
+    }
+
+    /// Returns the first value that is unambiguous, is not blank, and does not contain the delivery's token.
+    pub fn find(&self, delivery: &Delivery, verified: &Verification) -> Option<String> {
+        let body = verified.decoded.as_ref().unwrap_or(&delivery.body);
+        self.alternatives()
+            .filter_map(|locator| read(locator, delivery, body))
+            .find(|key| !key.trim().is_empty() && !has_token(key, verified))
+    }
+}
+
+fn has_token(key: &str, Verification { tokens, .. }: &Verification) -> bool {
+    !tokens.is_empty()
+        && (redact::body(&Bytes::from(key.to_owned()), tokens) != key
+            || HeaderValue::try_from(key).is_ok_and(|value| redact::holds_token(&value, tokens)))
+}
+
+fn read(locator: &str, delivery: &Delivery, body: &Bytes) -> Option<String> {
+    let (kind, name) = locator.split_once(':')?;
+    let text = |value: &[u8]| String::from_utf8_lossy(value).into_owned();
+    let named = |fields: Fields<'_>| {
+        only(
+            fields
+                .iter()
+                .filter(|(field, _)| **field == *name.as_bytes())
+                .map(|(_, value)| text(value)),
+        )
+    };
+    let in_json = |document: &[u8]| match only(json::lookup_each(document, name))? {
+        JsonValue::Text(text) | JsonValue::Number(text) => Some(text),
+        JsonValue::Boolean(truth) => Some(truth.to_string()),
+        JsonValue::Null | JsonValue::Raw(_) => None,
+    };
+    match kind {
+        "header" => only(delivery.headers.get_all(name).iter()).map(|value| text(value.as_bytes())),
+        "query" => named(pairs(delivery.query()?.as_bytes())),
+        "form" if is_json(body) => None,
+        "form" => named(form(delivery, body)),
+        _ if is_json(body) => in_json(body),
+        // GitHub, Slack and Mandrill can send their JSON as a field of a form.
+        _ => form(delivery, body)
+            .iter()
+            .filter(|(_, value)| is_json(value))
+            .find_map(|(_, value)| in_json(value)),
+    }
+}
+
+/// Returns the value if all values are the same.
+fn only<T: PartialEq>(mut values: impl Iterator<Item = T>) -> Option<T> {
+    let first = values.next()?;
+    values.all(|value| value == first).then_some(first)
+}
+
+/// Decides by the content, because some providers declare the wrong media type.
+fn is_json(text: &[u8]) -> bool {
+    let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
+    matches!(text.trim_ascii_start().first(), Some(b'{' | b'['))
+}
+
+/// Decoded names and values.
+type Fields<'a> = Vec<(Cow<'a, [u8]>, Cow<'a, [u8]>)>;
+
+fn pairs(text: &[u8]) -> Fields<'_> {
+    text.trim_ascii_end()
+        .split(|byte| *byte == b'&')
+        .take(MAX_FIELDS)
+        .map(url::pair)
+        .collect()
+}
+
+fn form<'a>(delivery: &Delivery, body: &'a Bytes) -> Fields<'a> {
+    if !multipart::is_multipart(&delivery.headers) {
+        return pairs(body);
+    }
+    let fields = multipart::fields(&delivery.headers, body)
+        .into_iter()
+        .flatten();
+    fields
+        .map(|(name, value)| (name.into(), value.into()))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::delivery::CarriedSecret;
+
+    fn key(locator: &str, body: &'static str) -> Option<String> {
+        let mut delivery = Delivery {
+            target: "/in/a/b?shop=a%20b&proof=s3cret".into(),
+            body: "compressed".into(),
+            ..Delivery::default()
+        };
+        delivery
+            .headers
+            .insert("x-shop", HeaderValue::from_static("h"));
+        if body.starts_with("--") {
+            delivery.headers.insert(
+                "content-type",
+                HeaderValue::from_static("multipart/form-data; boundary=b"),
+            );
+        }
+        let verified = Verification {
+            decoded: Some(body.into()),
+            tokens: vec![CarriedSecret(b"s3cret".to_vec().into())],
+            ..Verification::default()
+        };
+        KeyLocator::parse(locator)
+            .unwrap()?
+            .find(&delivery, &verified)
+    }
+
+    #[test]
+    fn a_key_is_found_in_any_part_of_a_request() {
+        for (locator, body, expected) in [
+            (
+                "json:/c",
+                r#"{"c":12345678901234567890123}"#,
+                "12345678901234567890123",
+            ),
+            ("json:/c|json:/c/id", r#"{"c":{"id":"x"}}"#, "x"),
+            ("json:/c|header:X-Shop", r#"{"c":" "}"#, "h"),
+            ("json:/1/c", r#"[{"c":1},{"c":2}]"#, "2"),
+            ("json-each:/*/c", r#"[{"c":"x"},{"c":"x"}]"#, "x"),
+            ("json:/c", "a=1&payload=%7B%22c%22%3A7%7D", "7"),
+            ("form:From", "To=1&From=%2B49\n", "+49"),
+            (
+                "form:c",
+                "--b\r\nContent-Disposition: form-data; name=\"c\"\r\n\r\nx\r\n--b--\r\n",
+                "x",
+            ),
+            ("query:shop", "", "a b"),
+        ] {
+            assert_eq!(key(locator, body).as_deref(), Some(expected), "{locator}");
+        }
+    }
+
+    #[test]
+    fn a_missing_blank_ambiguous_or_secret_value_is_not_a_key() {
+        for body in [
+            "",
+            "{}",
+            r#"{"c":1"#,
+            r#"{"c":null}"#,
+            r#"{"c":""}"#,
+            r#"{"c":[]}"#,
+            r#"{"c":1,"c":2}"#,
+            r#"[{"c":1},{"c":2}]"#,
+            r#"{"url":"?a&c=1"}"#,
+            "c=1&c=2",
+            "c=s3cret",
+        ] {
+            assert_eq!(
+                key("json:/c|json-each:/*/c|form:c|query:proof", body),
+                None,
+                "{body}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_locator_that_cannot_work_is_rejected() {
+        for text in [
+            "customer",
+            "/c",
+            "json:a.b",
+            "claim:/sub",
+            "json:/a+json:/b",
+            "json:/*/c",
+            "header:Authorization",
+            &["form:a"; 9].join("|"),
+        ] {
+            assert!(KeyLocator::parse(text).is_err(), "{text}");
+        }
+    }
+}
