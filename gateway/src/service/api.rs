@@ -6,12 +6,13 @@ mod host;
 mod providers;
 
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, UNIX_EPOCH};
 
 use hookgate_console::Console;
 use hookgate_consumer::hosted::ParkingHandle;
 use hookgate_control::{Api, ControlSettings, Follower, Host as _};
 use hookgate_plugin_host::Sandbox;
+use hookgate_process::clock::{Clock as _, SystemClock};
 use tokio::time::sleep;
 
 use super::backends::Backends;
@@ -118,7 +119,8 @@ impl ApiService {
     /// Applies a reload. The tenants are built again in the background.
     pub fn configure(&self, active: Arc<ActiveConfig>, control: ControlSettings) {
         if control.audit_retention < self.host.settings().audit_retention {
-            let cutoff = (SystemTime::now() - control.audit_retention).max(UNIX_EPOCH);
+            let now = Duration::from_millis(SystemClock.wall_ms());
+            let cutoff = UNIX_EPOCH + now.saturating_sub(control.audit_retention);
             tracing::warn!(
                 target: target::RELOAD,
                 "`api.audit_retention` was shortened, so the audit records from before {} are deleted",

@@ -3,6 +3,7 @@
 use hookgate_config::units::flag;
 use serde::{Deserialize, Serialize};
 
+use crate::clock::wall_ms;
 use crate::event::Event;
 use crate::route::fits;
 
@@ -28,7 +29,7 @@ pub struct KeyFilter {
 
 /// Parses a timestamp, a date or an age into milliseconds since the Unix epoch. The default time zone is UTC.
 pub fn parse_time(text: &str) -> Result<u64, &'static str> {
-    flag::time(text).map(|time| time.millis)
+    flag::time(text, wall_ms()).map(|time| time.millis)
 }
 
 impl KeyFilter {

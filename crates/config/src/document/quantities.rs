@@ -86,3 +86,37 @@ fn is_quantity<T: DeserializeOwned>(path: &[Step<'_>]) -> bool {
             .any(|kind| error.message().contains(kind))
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::units::{Size, Time};
+
+    #[derive(serde::Deserialize)]
+    #[expect(dead_code, reason = "only the types of the fields matter")]
+    struct Keys {
+        time: Time,
+        rate: EventRate,
+        size: Size,
+        name: String,
+        list: Vec<Self>,
+        retention: Time,
+    }
+
+    #[test]
+    fn the_type_of_a_key_decides_whether_it_gets_a_warning() {
+        let text = "time = '1M'\nsize = '1M'\nname = '1M'\nretention = '1h'\nlist = [{ rate = '6/M' }, { retention = '59m' }]";
+        let mut problems = Problems::of("file".as_ref());
+        check::<Keys>(
+            DeTable::parse(text).unwrap().get_ref(),
+            &mut Vec::new(),
+            &mut problems,
+        );
+        let mut paths: Vec<_> = problems
+            .iter()
+            .map(|problem| problem.path.to_string())
+            .collect();
+        paths.sort();
+        assert_eq!(paths, ["list[0].rate", "list[1].retention", "time"]);
+    }
+}

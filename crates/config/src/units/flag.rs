@@ -1,14 +1,11 @@
 //! The value parsers of command-line flags. They print their warnings to standard error, as clap does with their errors.
 
 use std::io::Write as _;
-use std::time::UNIX_EPOCH;
 
-use super::moment::millis;
 use super::{EventRate, Moment, unit_warning};
 
 /// Parses the value of `--since` or `--until`.
-pub fn time(text: &str) -> Result<Moment, &'static str> {
-    let now = UNIX_EPOCH.elapsed().map_or(0, millis);
+pub fn time(text: &str, now: u64) -> Result<Moment, &'static str> {
     Moment::parse(text, now).inspect(|_| warn(unit_warning(text)))
 }
 

@@ -4,6 +4,7 @@ use std::io::Write;
 
 use hookgate_config::units::{Moment, Period, flag};
 use hookgate_history::{EventSummary, Filter, Gap, HistoryStore, MAX_PAGE, Order, State};
+use hookgate_process::clock::{Clock as _, SystemClock};
 
 use super::{SourceFilter, time, trimmed};
 use crate::cli::admin_client::AdminClientError;
@@ -29,14 +30,18 @@ pub struct EventFilter {
     #[arg(long, value_name = "NAME", value_parser = trimmed)]
     pub destination: Option<String>,
     /// Only events that arrived at or after this time: 2026-01-31T12:00+01:00, 2026-01-31, today, Unix time, or an age such as 7d
-    #[arg(long, value_name = "TIME", value_parser = flag::time)]
+    #[arg(long, value_name = "TIME", value_parser = moment)]
     since: Option<Moment>,
     /// Only events that arrived before this time; the same date as in --since selects that whole day
-    #[arg(long, value_name = "TIME", value_parser = flag::time)]
+    #[arg(long, value_name = "TIME", value_parser = moment)]
     until: Option<Moment>,
     /// Only events with this value at a JSON pointer that their source names in `search`; can be repeated
     #[arg(long, value_name = "POINTER=VALUE", value_parser = field)]
     pub field: Vec<(String, String)>,
+}
+
+fn moment(text: &str) -> Result<Moment, &'static str> {
+    flag::time(text, SystemClock.wall_ms())
 }
 
 fn field(text: &str) -> Result<(String, String), &'static str> {

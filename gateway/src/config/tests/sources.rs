@@ -137,7 +137,7 @@ fn what_the_source_says_goes_before_what_the_plugin_says() {
 fn months_and_short_retentions_get_warnings_but_sizes_and_text_do_not() {
     let world = github(
         "claim_ttl = '2M'\nmax_body = '1M'\noptions.retention = '1m'\n[limits]\nrate = '600/M'\n[history]\nretention = '59m'\n\
-         [queue.embedded]\nretention = '1H'\n[destinations.app]\nurl = 'http://127.0.0.1/'\nbreaker_rest = '1M'\n[[routes]]\nto = ['app']",
+         [queue.embedded]\nretention = '1H'\n[destinations.app]\nurl = 'http://127.0.0.1/'\nallow_private = true\nbreaker_rest = '1M'\n[[routes]]\nto = ['app']",
     );
     let problems = world.load().unwrap().problems;
     let mut paths: Vec<_> = problems

@@ -127,7 +127,7 @@ fn check_ordering_key(source: &Source, path: KeyPath, problems: &mut Problems) {
             problems.add_new(Problem::warning(
                 path,
                 "the ordering key has no effect on the order unless `ordering` is \"key\"",
-            ))
+            ));
         }
         _ => {}
     }
