@@ -62,6 +62,7 @@ variable "tenants" {
     key_hosts          = optional(list(string))
     sign_challenges    = optional(bool)
     ordering           = optional(string)
+    ordering_key       = optional(string)
     max_age            = optional(string)
     max_future         = optional(string)
     no_event_id        = optional(string)

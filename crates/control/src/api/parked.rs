@@ -18,9 +18,11 @@ use super::scoped::Scoped;
 use super::state::ApiState;
 use crate::host::Host;
 use crate::host::delivery::{ParkedAction, ParkedPage, ParkedRequest};
+use crate::model::NumberOrText;
 use crate::operations::call::Call;
 use crate::operations::scope::{TenantScope, check_terms};
 use crate::problem::ApiResult;
+use crate::time::JobRate;
 
 /// The maximum number of keys that one request lists or changes.
 const MAX_KEYS: usize = 100;
@@ -89,7 +91,9 @@ struct ParkedChange {
     /// The `next` of the previous response, to change the following keys.
     after: Option<String>,
     /// The maximum number of events per second and key during a retry. Default: no limit.
-    rate: Option<u32>,
+    /// A string such as `600/m` is rounded down to a whole number per second.
+    #[schema(value_type = Option<NumberOrText>)]
+    rate: Option<JobRate>,
     /// A note for `hookgate parked audit`.
     reason: Option<String>,
 }
@@ -169,7 +173,7 @@ async fn change_parked_keys(
     let mut request = ParkedRequest {
         action: Some(change.action),
         is_dry_run: call.is_dry_run,
-        rate: change.rate.unwrap_or(0),
+        rate: change.rate.map_or(0, |rate| rate.per_second),
         who,
         reason,
         ..change.filter.within(&tenant.scope, change.after)?
@@ -190,5 +194,7 @@ async fn change_parked_keys(
     if !call.is_dry_run {
         tenant.audit(action, "parked".into()).await?;
     }
-    parked(&tenant, request).await
+    let response = parked(&tenant, request).await?;
+    let warning = change.rate.and_then(JobRate::warning);
+    Ok(reply::with_warnings(response, warning.as_slice()))
 }
