@@ -503,7 +503,7 @@ variable "worker" {
       timeout                 = optional(string)
       connect_timeout         = optional(string)
       max_concurrent          = optional(number)
-      max_per_second          = optional(number)
+      max_per_second          = optional(string)
       allow_private           = optional(bool)
       breaker_failures        = optional(number)
       breaker_rest            = optional(string)
@@ -523,7 +523,7 @@ variable "worker" {
       template                = optional(object({ body = optional(string), format = optional(string), preset = optional(string), path = optional(string), headers = optional(map(string), {}), secret_fields = optional(map(string), {}) }))
       transform               = optional(string)
       transform_options       = optional(object({ fields = optional(list(string)), replacement = optional(string), items = optional(string), id = optional(string), type = optional(string) }))
-      refetch                 = optional(object({ url = string, headers = optional(map(string), {}), secret_headers = optional(map(string), {}), basic_auth = optional(object({ user = string, password = string })), oauth2 = optional(object({ token_url = string, client_id = string, client_secret = string, scopes = optional(list(string)), parameters = optional(map(string), {}), credentials = optional(string) })), certificate_authorities = optional(string), proxy = optional(string), allow_private = optional(bool), timeout = optional(string), max_per_second = optional(number), breaker_failures = optional(number), breaker_rest = optional(string), max_body = optional(string) }))
+      refetch                 = optional(object({ url = string, headers = optional(map(string), {}), secret_headers = optional(map(string), {}), basic_auth = optional(object({ user = string, password = string })), oauth2 = optional(object({ token_url = string, client_id = string, client_secret = string, scopes = optional(list(string)), parameters = optional(map(string), {}), credentials = optional(string) })), certificate_authorities = optional(string), proxy = optional(string), allow_private = optional(bool), timeout = optional(string), max_per_second = optional(string), breaker_failures = optional(number), breaker_rest = optional(string), max_body = optional(string) }))
       kafka                   = optional(object({ brokers = list(string), topic = string, tls = optional(bool), certificate_authorities = optional(string), client_certificate = optional(string), client_key = optional(string), sasl_mechanism = optional(string), user = optional(string), password = optional(string) }))
     })), {})
     databases = optional(map(object({

@@ -406,7 +406,7 @@ run "brokers_and_reshaping_get_their_settings_secrets_and_access" {
   variables {
     destinations = {
       ledger = { queue = "https://sqs.eu-west-1.amazonaws.com/210987654321/ledger.fifo" }
-      slack  = { secret_url = "PROXY_URL", notify_after = "5m", template = { body = "{\"a\": {{ body.a }}}\n", headers = { "X.A" = "{{ event.id }}" }, secret_fields = { routing_key = "KEY" } } }
+      slack  = { secret_url = "PROXY_URL", max_per_second = "30/m", notify_after = "5m", template = { body = "{\"a\": {{ body.a }}}\n", headers = { "X.A" = "{{ event.id }}" }, secret_fields = { routing_key = "KEY" } } }
       stream = {
         kafka   = { brokers = ["b-1.example.com:9096"], topic = "events", sasl_mechanism = "plain", user = "ann", password = "PASSWORD" }
         refetch = { url = "https://api.example.com/{{ body.id }}", max_per_second = 5, secret_headers = { X-Key = "API_KEY" }, oauth2 = { token_url = "https://login.example.com", client_id = "id", client_secret = "CLIENT_SECRET", parameters = { audience = "a" } } }
@@ -421,6 +421,7 @@ run "brokers_and_reshaping_get_their_settings_secrets_and_access" {
   assert {
     condition     = regex("(?s)\\[destinations.slack.*", output.toml) == <<-TOML
       [destinations.slack]
+      max_per_second = "30/m"
       notify_after = "5m"
       template.body = "{\"a\": {{ body.a }}}\n"
       template.headers."X.A" = "{{ event.id }}"

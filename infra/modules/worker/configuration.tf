@@ -67,7 +67,11 @@ locals {
   # The lines of each destination that are valid without its secrets.
   without_secrets = {
     for name, destination in var.destinations : name => concat(
-      [for key, value in destination : "${key} = ${jsonencode(value)}" if value != null && !contains(local.converted, key)],
+      # A rate without a period is written as a number, which earlier releases require.
+      [
+        for key, value in destination : "${key} = ${key == "max_per_second" ? jsonencode(try(tonumber(value), value)) : jsonencode(value)}"
+        if value != null && !contains(local.converted, key)
+      ],
       local.merge_lines[name],
       [for header, value in destination.headers : "headers.${jsonencode(header)} = ${jsonencode(value)}"],
       contains(keys(local.proxy_ports), name) ? ["proxy = ${jsonencode(destination.proxy)}"] : [],
@@ -78,7 +82,11 @@ locals {
     for name, destination in var.destinations : name => concat(
       local.without_secrets[name],
       [for transform in destination.transform[*] : "transform = ${jsonencode(transform)}"],
-      [for setting in local.nested_settings[name] : "${setting.key} = ${jsonencode(setting.value)}" if !setting.is_secret],
+      [
+        for setting in local.nested_settings[name] :
+        "${setting.key} = ${setting.key == "refetch.max_per_second" ? jsonencode(try(tonumber(setting.value), setting.value)) : jsonencode(setting.value)}"
+        if !setting.is_secret
+      ],
       [for names in [destination.secrets] : "secrets = ${jsonencode([for variable in names : "env:${variable}"])}" if length(names) > 0],
       [for basic_auth in destination.basic_auth[*] : "basic_auth.user = ${jsonencode(basic_auth.user)}"],
       flatten([

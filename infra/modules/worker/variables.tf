@@ -157,7 +157,7 @@ variable "destinations" {
     timeout                 = optional(string)
     connect_timeout         = optional(string)
     max_concurrent          = optional(number)
-    max_per_second          = optional(number)
+    max_per_second          = optional(string)
     allow_private           = optional(bool)
     breaker_failures        = optional(number)
     breaker_rest            = optional(string)
@@ -177,7 +177,7 @@ variable "destinations" {
     template                = optional(object({ body = optional(string), format = optional(string), preset = optional(string), path = optional(string), headers = optional(map(string), {}), secret_fields = optional(map(string), {}) }))
     transform               = optional(string)
     transform_options       = optional(object({ fields = optional(list(string)), replacement = optional(string), items = optional(string), id = optional(string), type = optional(string) }))
-    refetch                 = optional(object({ url = string, headers = optional(map(string), {}), secret_headers = optional(map(string), {}), basic_auth = optional(object({ user = string, password = string })), oauth2 = optional(object({ token_url = string, client_id = string, client_secret = string, scopes = optional(list(string)), parameters = optional(map(string), {}), credentials = optional(string) })), certificate_authorities = optional(string), proxy = optional(string), allow_private = optional(bool), timeout = optional(string), max_per_second = optional(number), breaker_failures = optional(number), breaker_rest = optional(string), max_body = optional(string) }))
+    refetch                 = optional(object({ url = string, headers = optional(map(string), {}), secret_headers = optional(map(string), {}), basic_auth = optional(object({ user = string, password = string })), oauth2 = optional(object({ token_url = string, client_id = string, client_secret = string, scopes = optional(list(string)), parameters = optional(map(string), {}), credentials = optional(string) })), certificate_authorities = optional(string), proxy = optional(string), allow_private = optional(bool), timeout = optional(string), max_per_second = optional(string), breaker_failures = optional(number), breaker_rest = optional(string), max_body = optional(string) }))
     kafka                   = optional(object({ brokers = list(string), topic = string, tls = optional(bool), certificate_authorities = optional(string), client_certificate = optional(string), client_key = optional(string), sasl_mechanism = optional(string), user = optional(string), password = optional(string) }))
   }))
 
@@ -254,6 +254,14 @@ variable "destinations" {
   validation {
     condition     = length([for name, destination in var.destinations : name if destination.inbox == false && destination.function == null]) == 0
     error_message = "These destinations would discard events, because they have neither the inbox nor a function: ${join(", ", [for name, destination in var.destinations : name if destination.inbox == false && destination.function == null])}.\nhint: set `function`, or remove `inbox = false`."
+  }
+
+  validation {
+    condition = alltrue([
+      for rate in flatten([for destination in values(var.destinations) : [destination.max_per_second, destination.refetch[*].max_per_second]]) :
+      can(regex("(?i)^ *[0-9]*\\.?[0-9]+ *((/| per ) *([1-9][0-9]* *)?(ms|s|secs?|seconds?|m|mins?|minutes?|h|hrs?|hours?|d|days?|w|weeks?) *)?$", rate)) if rate != null
+    ])
+    error_message = "A destination has an invalid `max_per_second`.\nhint: write a number, or a rate such as \"30/m\"."
   }
 
   validation {
