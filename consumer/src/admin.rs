@@ -137,6 +137,7 @@ pub(crate) fn listed<D>(destinations: &Destinations<D>) -> Vec<ListedDestination
 pub(crate) fn state_name(breaker: &Breaker) -> &'static str {
     match breaker {
         breaker if breaker.is_paused() => "paused",
+        breaker if breaker.throttle.is_held() => "rate-limited",
         breaker if breaker.is_open() => "circuit-open",
         _ => "active",
     }

@@ -2,9 +2,10 @@
 //! allowed, and the circuit closes only if the probe succeeds.
 //!
 //! While the circuit is open, events wait without using up their attempts. A paused circuit stays open until an
-//! operator resumes it.
+//! operator resumes it. Independently of the circuit, a 429 response with `Retry-After` holds all attempts.
 
 mod probe_queue;
+pub(crate) mod throttle;
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -16,6 +17,7 @@ use tokio::time::{Instant, sleep_until};
 
 pub(crate) use probe_queue::ProbeOrder;
 use probe_queue::ProbeQueue;
+use throttle::{KeyDigest, Throttle, ThrottlePermit};
 
 /// The first cooldown of a circuit breaker whose cooldown grows.
 pub(crate) const FIRST_COOLDOWN: Duration = Duration::from_secs(1);
@@ -56,6 +58,7 @@ pub struct Breaker {
     circuit: CircuitBreaker<Instant>,
     changed: Notify,
     waiting: ProbeQueue,
+    pub(crate) throttle: Throttle,
     is_growing: bool,
     /// A random number that identifies the series of `deliveries`.
     id: u64,
@@ -80,6 +83,7 @@ struct Interruptions {
 #[derive(Debug)]
 pub struct AttemptPermit<'a> {
     breaker: &'a Breaker,
+    pub(crate) throttle: ThrottlePermit<'a>,
     is_probe: bool,
     is_new: bool,
     is_reported: bool,
@@ -93,6 +97,7 @@ impl Breaker {
             circuit: CircuitBreaker::new(limits.failures, limits.rest),
             changed: Notify::new(),
             waiting: ProbeQueue::default(),
+            throttle: Throttle::default(),
             is_growing: false,
             id: fastrand::u64(..),
             deliveries: AtomicU64::new(0),
@@ -148,6 +153,11 @@ impl Breaker {
         self.circuit.is_open()
     }
 
+    /// Returns whether attempts have to wait for the circuit, or for the destination's `Retry-After`.
+    pub(crate) fn is_blocking(&self) -> bool {
+        self.is_open() || self.throttle.is_held()
+    }
+
     /// Returns whether attempts wait for [`Self::resume`].
     pub fn is_paused(&self) -> bool {
         self.circuit.is_paused()
@@ -178,6 +188,7 @@ impl Breaker {
         self.acquire_for(ProbeOrder {
             is_live: true,
             last_failure: Some(Instant::now()),
+            key: KeyDigest::default(),
         })
         .await
     }
@@ -185,14 +196,27 @@ impl Breaker {
     /// Like [`Self::acquire`], with the event's place among those that wait to probe.
     pub(crate) async fn acquire_for(&self, order: ProbeOrder) -> AttemptPermit<'_> {
         let is_new = order.last_failure.is_none();
-        let permit = |is_probe| AttemptPermit {
-            breaker: self,
-            is_probe,
-            is_new,
-            is_reported: false,
-        };
+        loop {
+            let throttle = self.throttle.admit(order.key, !is_new).await;
+            let is_probe = self.pass_circuit(order).await;
+            let permit = AttemptPermit {
+                breaker: self,
+                throttle,
+                is_probe,
+                is_new,
+                is_reported: false,
+            };
+            if permit.throttle.is_valid() {
+                return permit;
+            }
+        }
+    }
+
+    /// Waits until the circuit admits an attempt. Returns whether that attempt is its probe.
+    async fn pass_circuit(&self, order: ProbeOrder) -> bool {
+        let is_new = order.last_failure.is_none();
         if !self.circuit.is_open() {
-            return permit(false);
+            return false;
         }
         let ticket = self.waiting.join(order, &self.changed);
         loop {
@@ -207,8 +231,8 @@ impl Breaker {
                 false => Admission::Wait,
             };
             match admission {
-                Admission::Call => return permit(false),
-                Admission::Probe => return permit(true),
+                Admission::Call => return false,
+                Admission::Probe => return true,
                 Admission::WaitUntil(until) => tokio::select! {
                     biased;
                     () = sleep_until(until) => {}
@@ -230,10 +254,22 @@ impl AttemptPermit<'_> {
     /// Reports that the destination works: it accepted the event, or rejected only this event.
     pub fn succeeded(mut self) {
         self.report(CircuitBreaker::record_success);
+        self.throttle.succeeded();
     }
 
+    /// Returns whether the attempt probes an open circuit or a hold.
     pub(crate) fn is_probe(&self) -> bool {
-        self.is_probe
+        self.is_probe || self.throttle.is_probe()
+    }
+
+    /// Returns false if the circuit has opened, or a pause or a hold has begun, since the permit was given.
+    pub(crate) fn is_valid(&self) -> bool {
+        let is_stopped = if self.is_probe {
+            self.breaker.is_paused()
+        } else {
+            self.breaker.is_open()
+        };
+        !is_stopped && self.throttle.is_valid()
     }
 
     /// Reports that the destination accepted the event.

@@ -118,7 +118,7 @@ enum Command {
 
 #[derive(Subcommand)]
 enum DestinationsCommand {
-    /// List the destinations and their states: active, circuit-open or paused
+    /// List the destinations and their states: active, rate-limited, circuit-open or paused
     List(ConfigFile),
     /// Pause deliveries to a destination, for all workers and across restarts. Its events wait in its backlog
     Pause {

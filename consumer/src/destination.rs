@@ -78,6 +78,10 @@ pub trait Deliver: Send + Sync + 'static {
         self.try_deliver_capturing(event, response)
     }
 
+    /// Makes the next attempt use a new connection, because the host name may now refer to another server.
+    #[doc(hidden)]
+    fn reconnect(&self) {}
+
     /// Returns how long after its first failed attempt an event is parked, if the destination has such a limit.
     fn max_age(&self) -> Option<Duration> {
         None
@@ -158,6 +162,12 @@ impl Deliver for ConfiguredDestination {
         }
     }
 
+    fn reconnect(&self) {
+        if let Self::Http(http) = self {
+            http.reconnect();
+        }
+    }
+
     fn max_age(&self) -> Option<Duration> {
         match self {
             Self::Http(http) => http.max_age(),
@@ -207,10 +217,18 @@ pub(crate) type Turn<'a> = (AttemptPermit<'a>, Option<SemaphorePermit<'a>>);
 impl<D: Deliver> Destination<D> {
     /// Waits until the concurrency limit, the rate limit and the circuit breaker allow an attempt.
     pub(crate) async fn turn(&self, order: ProbeOrder) -> Turn<'_> {
-        match self.call.pace() {
+        let (permit, place) = match self.call.pace() {
             Some(pace) => pace.turn(&self.breaker, order).await,
             None => (self.breaker.acquire_for(order).await, None),
+        };
+        if permit.is_probe() {
+            self.call.reconnect();
         }
+        (permit, place)
+    }
+
+    pub(crate) fn has_low_rate(&self) -> bool {
+        self.call.pace().is_some_and(Pace::is_slow)
     }
 
     /// Calls the destination, regardless of its limits and its circuit breaker. A panic is caught and treated as a
@@ -251,6 +269,7 @@ impl<D: Deliver> Destination<D> {
 
 /// Reports the result of an attempt to the circuit breaker.
 pub(crate) fn report<T>(permit: AttemptPermit<'_>, outcome: &Result<T, FailedAttempt>) {
+    permit.throttle.record(outcome);
     if outcome
         .as_ref()
         .is_err_and(|failed| failed.has_advanced && !matches!(failed.failure, Failure::Gone(_)))

@@ -85,7 +85,7 @@ pub struct WorkerStatus {
 pub struct DestinationStatus {
     /// The destination's name.
     pub name: String,
-    /// `active`, `failing`, `circuit-open`, `paused` or `unavailable`.
+    /// `active`, `failing`, `rate-limited`, `circuit-open`, `paused` or `unavailable`.
     pub state: String,
     /// The number of events delivered since the start, or since the destination last changed.
     pub delivered: u64,
@@ -125,7 +125,7 @@ impl DestinationStatus {
         let error = unusable.clone().or_else(|| active.current_error());
         let state = match (unusable, &error) {
             (Some(_), _) => "unavailable",
-            (None, Some(_)) if !breaker.is_open() => "failing",
+            (None, Some(_)) if !breaker.is_blocking() => "failing",
             (None, _) => state_name(breaker),
         };
         Self {

@@ -85,6 +85,8 @@ pub struct FailedAttempt {
     pub(crate) has_advanced: bool,
     /// False if the event was rejected before the destination was contacted, so the failure says nothing about it.
     pub(crate) is_from_destination: bool,
+    /// Whether the destination or the refetched API responded with 429.
+    pub(crate) is_rate_limited: bool,
 }
 
 impl FailedAttempt {
@@ -96,7 +98,29 @@ impl FailedAttempt {
             step: None,
             has_advanced: false,
             is_from_destination: cause != FailureCause::Request,
+            is_rate_limited: cause == FailureCause::Status(StatusCode::TOO_MANY_REQUESTS),
         }
+    }
+
+    /// Creates the result of a 429 response with `Retry-After`.
+    #[cfg(test)]
+    pub(crate) fn rate_limited(delay: Duration) -> Self {
+        let failure = Failure::Unavailable {
+            reason: "429".into(),
+            after: Some(delay),
+        };
+        Self::http(
+            failure,
+            Counting::Never,
+            FailureCause::Status(StatusCode::TOO_MANY_REQUESTS),
+        )
+    }
+
+    /// Returns the delay that a 429 response has requested, if any.
+    pub(crate) fn rate_limit_delay(&self) -> Option<Duration> {
+        self.failure
+            .after()
+            .filter(|delay| self.is_rate_limited && !delay.is_zero())
     }
 
     /// Creates the failure to connect to a database. No event can cause it, so it never counts as an attempt, even if
@@ -153,6 +177,7 @@ impl From<Failure> for FailedAttempt {
             step: None,
             has_advanced: false,
             is_from_destination: true,
+            is_rate_limited: false,
         }
     }
 }

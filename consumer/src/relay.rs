@@ -154,9 +154,10 @@ impl Relay {
         let retries = self.failing.take(row.position);
         let mut retries = retries.unwrap_or_else(|| Retries::new(&destination.breaker, false));
         retries.counted = row.attempts;
+        let order = retries.probe_order(self.outbox.schema(), &row.key);
         let turn = self
             .stop
-            .run_until_cancelled(timeout_at(latest, destination.turn(retries.probe_order())))
+            .run_until_cancelled(timeout_at(latest, destination.turn(order)))
             .await;
         // Check the time again. After the process was suspended, the permit can arrive before the expired timer fires.
         let noted = match turn

@@ -10,6 +10,7 @@ use hookgate_net::circuit_breaker::grown;
 use tokio::time::{Instant, sleep};
 
 use crate::backoff::Backoff;
+use crate::breaker::throttle::KeyDigest;
 use crate::breaker::{Breaker, FIRST_COOLDOWN, ProbeOrder};
 use crate::clock::{milliseconds, wall_ms};
 use crate::destination::{Deliver, Destination};
@@ -45,7 +46,8 @@ pub(crate) struct Retries {
     /// The destination's number of deliveries at the previous failure, or before the first attempt.
     deliveries: u64,
     clock: Option<FailureClock>,
-    /// Whether an operator is waiting for the result. Every HTTP failure then counts, so that the command ends.
+    /// Whether an operator is waiting for the result. Every HTTP failure then counts, so that the command ends,
+    /// except for a 429 that says when to continue.
     is_replay: bool,
 }
 
@@ -117,10 +119,11 @@ impl Retries {
         self.failures == 0
     }
 
-    pub fn probe_order(&self) -> ProbeOrder {
+    pub fn probe_order(&self, tenant: &str, key: &str) -> ProbeOrder {
         ProbeOrder {
             is_live: !self.is_replay,
             last_failure: self.last_failure,
+            key: KeyDigest::new(tenant, key),
         }
     }
 
@@ -157,7 +160,7 @@ impl Retries {
         }
         let before = std::mem::replace(&mut self.deliveries, breaker.deliveries());
         let counts = match failed.counting {
-            _ if self.is_replay && max_age.is_some() => true,
+            _ if self.is_replay && max_age.is_some() && failed.rate_limit_delay().is_none() => true,
             Counting::Always => true,
             Counting::WhileCircuitIsClosed => !breaker.is_open(),
             Counting::WhileOthersSucceed => self.deliveries != before,

@@ -73,7 +73,7 @@ impl<D> ActiveDestination<D> {
         self.has_activity.load(Relaxed)
     }
 
-    /// Returns whether the circuit of the destination's `refetch` is open, if it has one.
+    /// Returns whether the destination's `refetch` is held or its circuit is open, if it has one.
     pub fn is_refetch_suspended(&self) -> Option<bool> {
         Some(
             self.declaration
@@ -83,7 +83,7 @@ impl<D> ActiveDestination<D> {
                 .as_ref()?
                 .api
                 .breaker
-                .is_open(),
+                .is_blocking(),
         )
     }
 

@@ -140,6 +140,7 @@ pub struct Telemetry {
     expired: Family<DestinationLabels, Counter>,
     circuits: Family<DestinationLabels, Gauge>,
     paused: Family<DestinationLabels, Gauge>,
+    rate_limited: Family<DestinationLabels, Gauge>,
     delivery_time: Histogram,
     pull_failures: Counter,
     parking_failures: Counter,
@@ -187,6 +188,7 @@ impl Telemetry {
             expired: Family::default(),
             circuits: Family::default(),
             paused: Family::default(),
+            rate_limited: Family::default(),
             delivery_time: Histogram::new(DELIVERY_BUCKETS),
             pull_failures: Counter::default(),
             parking_failures: Counter::default(),
@@ -251,6 +253,11 @@ impl Telemetry {
             "destination_paused",
             "1 while a destination is paused",
             self.paused.clone(),
+        );
+        to.register(
+            "destination_rate_limited",
+            "1 while a 429 response with Retry-After holds a destination",
+            self.rate_limited.clone(),
         );
         to.register(
             "pull_failures",
@@ -424,6 +431,9 @@ impl Telemetry {
         self.paused
             .get_or_create(&of)
             .set(breaker.is_paused().into());
+        self.rate_limited
+            .get_or_create(&of)
+            .set(breaker.throttle.is_held().into());
     }
 
     /// Creates the gauges of a destination's backlog, which stand at zero while it is empty.
@@ -453,6 +463,7 @@ impl Telemetry {
         self.expired.remove(&of);
         self.circuits.remove(&of);
         self.paused.remove(&of);
+        self.rate_limited.remove(&of);
         self.backlog.remove(&of);
         self.reshape.remove(&of);
     }

@@ -9,16 +9,19 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-/// The properties of an event that determine when it probes. The lowest value goes first.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+use super::throttle::KeyDigest;
+
+/// The properties of an event that determine when it probes.
+#[derive(Debug, Clone, Copy)]
 pub(crate) struct ProbeOrder {
     /// False for the retry of a parked key.
     pub is_live: bool,
     pub last_failure: Option<Instant>,
+    pub key: KeyDigest,
 }
 
-/// An event's order, and the number of its arrival.
-type Rank = (ProbeOrder, u64);
+/// An event's `is_live` and `last_failure`, and the number of its arrival. The lowest value goes first.
+type Rank = (bool, Option<Instant>, u64);
 
 /// The attempts that wait for an open circuit.
 #[derive(Debug, Default)]
@@ -36,7 +39,7 @@ impl ProbeQueue {
     pub fn join<'a>(&'a self, order: ProbeOrder, changed: &'a Notify) -> ProbeTicket<'a> {
         let (waiting, arrivals) = &mut *self.lock();
         *arrivals += 1;
-        let rank = (order, *arrivals);
+        let rank = (order.is_live, order.last_failure, *arrivals);
         waiting.insert(rank);
         ProbeTicket {
             queue: self,

@@ -129,7 +129,7 @@ pub(super) fn queue(
     loader: &mut Loader<'_>,
 ) -> Destination<ConfiguredDestination> {
     refuse_others(QUEUE, written, &at, loader);
-    let pace = Pace::new(written.max_concurrent, written.max_per_second);
+    let pace = Pace::new(written.max_concurrent, 0).with_interval(written.interval());
     loader.refuse(at("queue"), bounds::queue_url(url.trim()));
     let queue = Queue::new(url.trim(), written.timeout, pace, loader.aws.proxy.clone());
     Destination {
@@ -171,8 +171,9 @@ pub(super) fn postgres(
         first_sequence: written.first_sequence,
         timeout: written.timeout,
         max_concurrent: written.max_concurrent,
-        max_per_second: written.max_per_second,
-    });
+        max_per_second: 0,
+    })
+    .with_interval(written.interval());
     Some(Destination {
         call: ConfiguredDestination::Postgres(Box::new(call)),
         breaker: Breaker::new(limits.within(attempts)),

@@ -7,6 +7,7 @@ mod destination;
 mod history;
 mod kafka;
 mod payloads;
+mod rate;
 mod reshape;
 
 use std::collections::BTreeMap;

@@ -101,10 +101,12 @@ pub(super) fn client(
         timeout: written.timeout,
         connect_timeout: written.connect_timeout,
         max_concurrent: written.max_concurrent,
-        max_per_second: written.max_per_second,
+        max_per_second: 0,
         allow_private: written.allow_private,
     };
-    let mut call = loader.take(&at("url"), Http::with_options(settings, secrets, options))?;
+    let mut call = loader
+        .take(&at("url"), Http::with_options(settings, secrets, options))?
+        .with_interval(written.interval());
     if let Some(path) = written
         .template
         .as_ref()

@@ -42,7 +42,7 @@ pub(super) fn read(
     };
     Some(Kafka::new(
         settings,
-        Pace::new(written.max_concurrent, written.max_per_second),
+        Pace::new(written.max_concurrent, 0).with_interval(written.interval()),
     ))
 }
 

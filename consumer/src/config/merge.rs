@@ -78,7 +78,7 @@ pub(super) fn read(
         max_events: merge.max_events,
         linger: merge.linger,
         timeout: written.timeout,
-        max_per_second: written.max_per_second,
+        interval: written.interval(),
     });
     Some(Destination {
         call: ConfiguredDestination::Merge(Box::new(call)),

@@ -148,6 +148,12 @@ impl Http {
         })
     }
 
+    /// Replaces the rate limit of the settings by a minimum time between requests.
+    pub(crate) fn with_interval(mut self, interval: Duration) -> Self {
+        self.pace = self.pace.with_interval(interval);
+        self
+    }
+
     /// Returns the URL's scheme, host and port. Its path and query may contain a token.
     pub(crate) fn origin(&self) -> String {
         let url = &self.settings.url;
@@ -364,6 +370,13 @@ impl Deliver for Http {
         self.send(event, &TemplatedHead::default(), response)
             .await
             .map(drop)
+    }
+
+    fn reconnect(&self) {
+        self.client.reconnect();
+        if let Some(tokens) = &self.tokens {
+            tokens.client.reconnect();
+        }
     }
 
     fn max_age(&self) -> Option<Duration> {

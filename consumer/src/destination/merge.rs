@@ -44,7 +44,8 @@ pub(crate) struct MergeSettings {
     /// How long an incomplete batch waits for more events.
     pub linger: Duration,
     pub timeout: Duration,
-    pub max_per_second: u32,
+    /// The minimum time between attempts.
+    pub interval: Duration,
 }
 
 /// An event serialized as a line of JSON, and the channel for the result of its attempt.
@@ -62,10 +63,8 @@ pub struct Merge {
 impl Merge {
     pub(crate) fn new(settings: MergeSettings) -> Self {
         Self {
-            pace: Pace::new(
-                settings.max_events.saturating_mul(2),
-                settings.max_per_second,
-            ),
+            pace: Pace::new(settings.max_events.saturating_mul(2), 0)
+                .with_interval(settings.interval),
             settings: Arc::new(settings),
             waiting: OnceLock::new(),
         }

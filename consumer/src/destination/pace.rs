@@ -50,6 +50,19 @@ impl Pace {
         }
     }
 
+    /// Replaces the rate limit by a minimum time between requests. Zero disables the limit.
+    pub(crate) fn with_interval(self, interval: Duration) -> Self {
+        Self {
+            apart: (!interval.is_zero()).then_some(interval),
+            ..self
+        }
+    }
+
+    /// Returns whether the rate is below one request per second. Events can then wait for hours.
+    pub(crate) fn is_slow(&self) -> bool {
+        self.apart > Some(Duration::from_secs(1))
+    }
+
     pub(crate) fn max_concurrent(&self) -> usize {
         self.max_concurrent
     }
@@ -96,23 +109,15 @@ impl Pace {
     ) -> (AttemptPermit<'a>, Option<SemaphorePermit<'a>>) {
         loop {
             let permit = breaker.acquire_for(order).await;
-            // The circuit may open, or the destination may be paused, while the attempt waits for the limits.
-            let is_allowed = || {
-                if permit.is_probe() {
-                    !breaker.is_paused()
-                } else {
-                    !breaker.is_open()
-                }
-            };
             let place = self.places.acquire().await.ok();
             if let Some(apart) = self.apart {
                 let mut line = self.line.lock().await;
-                if !is_allowed() {
+                if !permit.is_valid() {
                     continue;
                 }
                 timer(&mut line, apart).tick().await;
             }
-            if is_allowed() {
+            if permit.is_valid() {
                 return (permit, place);
             }
         }
@@ -131,7 +136,7 @@ mod tests {
     use crate::retries::Retries;
 
     fn live(breaker: &Breaker) -> ProbeOrder {
-        Retries::new(breaker, false).probe_order()
+        Retries::new(breaker, false).probe_order("acme", "a")
     }
 
     #[tokio::test(start_paused = true)]

@@ -84,6 +84,12 @@ impl Postgres {
         }
     }
 
+    /// Replaces the rate limit of the settings by a minimum time between requests.
+    pub(crate) fn with_interval(mut self, interval: Duration) -> Self {
+        self.pace = self.pace.with_interval(interval);
+        self
+    }
+
     /// Checks that the schema, the privileges and the function exist. Does not call the function.
     pub(crate) async fn check(&self) -> Result<(), Failure> {
         self.processed.database.maintain(self.check_rights()).await

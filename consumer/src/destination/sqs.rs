@@ -295,7 +295,7 @@ mod tests {
         .whole();
         to.breaker.acquire().await.failed();
         let turn = to
-            .turn(Retries::new(&to.breaker, false).probe_order())
+            .turn(Retries::new(&to.breaker, false).probe_order("acme", "a"))
             .await;
         let rejected = to
             .attempt(

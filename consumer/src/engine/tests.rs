@@ -2,6 +2,7 @@ mod backlog;
 mod log;
 mod outages;
 mod parked;
+mod rate_limits;
 mod troubles;
 
 use std::collections::BTreeMap;

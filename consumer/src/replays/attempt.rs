@@ -1,5 +1,5 @@
 //! Makes one attempt for a replay job. Its result affects neither the parking store nor the destination's circuit
-//! breaker, so it cannot delay, pause or park live events.
+//! breaker, so it cannot pause or park live events. Only a 429 with `Retry-After` holds them too.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,6 +14,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::LOG_TARGET;
 use crate::breaker::ProbeOrder;
+use crate::breaker::throttle::{KeyDigest, ThrottlePermit};
 use crate::destination::pace::Pace;
 use crate::destination::{Deliver, TemplatedHead};
 use crate::outcome::{FailedAttempt, Failure, ResponseCapture};
@@ -35,7 +36,7 @@ const GUARDED: &str =
 /// The result of an [`Attempt`].
 pub(super) enum AttemptEnd {
     Outcome(ReplayOutcome),
-    /// The destination was not called, because it was busy or paused.
+    /// The destination was not called, because it was busy, held or paused.
     Deferred,
     Failed(RetryableFailure),
 }
@@ -155,6 +156,7 @@ impl<D: Deliver, P: Parking> Attempt<D, P> {
         event: &Received<'_>,
         active: &ActiveDestination<D>,
         cache: &InputCache,
+        permit: &ThrottlePermit<'_>,
         response: &mut ResponseCapture,
     ) -> Result<Result<(), FailedAttempt>, AttemptEnd> {
         let Some(reshaper) = &active.declaration.reshaper else {
@@ -169,6 +171,7 @@ impl<D: Deliver, P: Parking> Attempt<D, P> {
             ProbeOrder {
                 is_live: false,
                 last_failure: Some(Instant::now()),
+                key: KeyDigest::new(event.tenant, event.group),
             },
         ));
         match self
@@ -185,6 +188,7 @@ impl<D: Deliver, P: Parking> Attempt<D, P> {
                     active,
                     items: &items,
                     cache,
+                    permit,
                     replay: Some(self.replay.id),
                 };
                 Box::pin(self.work.send_items(batch, event, self, response))
@@ -206,27 +210,31 @@ impl<D: Deliver, P: Parking> Attempt<D, P> {
             &active.destination,
             &self.work.telemetry,
         );
-        let turn = OptionFuture::from(destination.call.pace().map(Pace::spare_turn));
-        let turn = timeout_at(start_by, turn).await;
-        // After the process was suspended, the turn can arrive before the timeout is noticed.
-        if turn.is_err() || Instant::now() >= start_by || destination.breaker.is_paused() {
+        let turn = async {
+            let key = KeyDigest::new(event.tenant, event.group);
+            let permit = destination.breaker.throttle.admit(key, false).await;
+            let places = OptionFuture::from(destination.call.pace().map(Pace::spare_turn));
+            (permit, places.await)
+        };
+        let Ok((permit, _places)) = timeout_at(start_by, turn).await else {
             return AttemptEnd::Deferred;
+        };
+        // After the process was suspended, the turn can arrive before the timeout is noticed.
+        if !permit.is_valid() || Instant::now() >= start_by || destination.breaker.is_paused() {
+            return AttemptEnd::Deferred;
+        }
+        if permit.is_probe() {
+            destination.call.reconnect();
         }
         let (mut response, began) = (telemetry.history.capture(event), Instant::now());
         let span = AttemptSpan::start(event, name);
         let traced = span.as_ref().map(|span| span.propagate(event));
-        let outcome = match self
-            .call(
-                traced.as_deref().unwrap_or(event),
-                active,
-                cache,
-                &mut response,
-            )
-            .await
-        {
+        let sent = traced.as_deref().unwrap_or(event);
+        let outcome = match self.call(sent, active, cache, &permit, &mut response).await {
             Ok(outcome) => outcome,
             Err(end) => return end,
         };
+        permit.record(&outcome);
         if let Some(span) = span {
             span.end(&outcome);
         }
@@ -280,5 +288,47 @@ impl<D: Deliver, P: Parking> Attempt<D, P> {
             error,
             "a replayed event was not accepted"
         );
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::event::sample;
+    use crate::routing::Declaration;
+    use crate::work::testing::processor;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_job_that_meets_a_rate_limit_sends_one_probe_and_then_waits() {
+        let (work, _directory) = processor(Declaration::default());
+        let attempt = |key, id| {
+            let attempt = Attempt {
+                work: Arc::clone(&work),
+                replay: Arc::new(Replay {
+                    id: 1,
+                    created_at: 0,
+                    request: ReplayRequest::default(),
+                    progress: hookgate_history::ReplayProgress::default(),
+                    cancelled: None,
+                    finished_at: None,
+                    renewal: None,
+                }),
+                destination: "app".into(),
+                message: sample(key, id, 1).whole(),
+                start_by: Instant::now() + Duration::from_secs(1),
+                interrupt: CancellationToken::new(),
+            };
+            Box::pin(attempt.run())
+        };
+        for key in ["a", "b"] {
+            assert!(matches!(
+                attempt(key, "limited").await,
+                AttemptEnd::Failed(_)
+            ));
+        }
+        assert!(matches!(attempt("c", "e").await, AttemptEnd::Deferred));
+        tokio::time::sleep(Duration::from_mins(1)).await;
+        let end = attempt("c", "e").await;
+        assert!(matches!(end, AttemptEnd::Outcome(ReplayOutcome::Delivered)));
     }
 }

@@ -64,7 +64,7 @@ pub(super) struct Sender<'a, D, P> {
 /// Returns the number of attempts that a job may have in flight at a destination. A job does not wait for the circuit of
 /// the live events to close, because there may be no live event with which to probe it.
 fn concurrency(destination: &Destination<impl Deliver>) -> usize {
-    if destination.breaker.is_open() {
+    if destination.breaker.is_blocking() {
         return usize::from(!destination.breaker.is_paused());
     }
     destination
@@ -143,15 +143,16 @@ impl<'a, D: Deliver, P: Parking> Sender<'a, D, P> {
         }
         self.next_report = now + TICK;
         let routing = self.job.work.routing.load();
-        let is_paused = |name: &str| {
+        let is_stopped = |name: &str| {
             routing
                 .get(name)
-                .is_some_and(|to| to.destination.breaker.is_paused())
+                .map(|to| &to.destination.breaker)
+                .is_some_and(|breaker| breaker.is_paused() || breaker.throttle.is_held())
         };
         let waiting = self
             .queues
             .iter()
-            .filter(|queue| !queue.is_done() && (queue.is_failing() || is_paused(&queue.name)));
+            .filter(|queue| !queue.is_done() && (queue.is_failing() || is_stopped(&queue.name)));
         self.job.progress.waiting_for = waiting
             .take(MAX_NAMED)
             .map(|queue| queue.name.clone())
@@ -215,6 +216,12 @@ impl<'a, D: Deliver, P: Parking> Sender<'a, D, P> {
             if queue.in_flight() < limit
                 && let Some(item) = queue.take(now)
             {
+                // The item is the probe of the job's own circuit.
+                if queue.is_failing()
+                    && let Some(to) = routing.get(&queue.name)
+                {
+                    to.destination.call.reconnect();
+                }
                 taken.push((position, item));
                 self.bytes_in_flight += item.body_bytes;
                 self.next_start += self.interval;

@@ -28,6 +28,8 @@ pub enum Health {
     Down,
     /// Down, with `Retry-After`.
     Overloaded,
+    /// Responds with 429 and `Retry-After`, to the requests whose number is a multiple of this one.
+    Limiting(usize),
     /// Rejects some of the events.
     Rejecting,
 }
@@ -147,8 +149,11 @@ impl Generator {
     }
 
     fn health(&mut self) -> Action {
-        use Health::{Down, Overloaded, Rejecting, Slow, Up};
-        let health = self.pick([Up, Up, Slow, Down, Down, Overloaded, Rejecting]);
+        use Health::{Down, Limiting, Overloaded, Rejecting, Slow, Up};
+        let limiting = Limiting(self.pick([1, 3]));
+        let health = self.pick([
+            Up, Up, Slow, Down, Down, Overloaded, limiting, limiting, Rejecting,
+        ]);
         Action::SetHealth(self.destination(), health)
     }
 

@@ -17,7 +17,7 @@ use super::link::Link;
 use super::scenario::Health;
 use super::trace::{Fact, event_number, without_tenant};
 use crate::destination::Deliver;
-use crate::outcome::Failure;
+use crate::outcome::{FailedAttempt, Failure};
 
 pub type HealthByName = Arc<Mutex<BTreeMap<&'static str, Health>>>;
 
@@ -29,19 +29,29 @@ pub struct Application {
 
 impl Deliver for Application {
     async fn deliver(&self, request: &Received<'_>) -> Result<(), Failure> {
+        self.try_deliver(request).await.map_err(|it| it.failure)
+    }
+
+    async fn try_deliver(&self, request: &Received<'_>) -> Result<(), FailedAttempt> {
         let began = self.link.trace.len();
         let event = event_number(request.id);
         let item = (request.id.split_once('_')).map_or(0, |(_, item)| item.parse().unwrap());
         self.link.transmit().await;
         let health = self.health.lock().unwrap().get(self.name).copied();
         let result = match health.unwrap_or_default() {
-            Health::Down => Err(Failure::unavailable("503")),
+            Health::Down => Err(Failure::unavailable("503").into()),
             Health::Overloaded => Err(Failure::Unavailable {
-                reason: "429".into(),
+                reason: "503".into(),
                 after: Some(Duration::from_secs(45)),
-            }),
-            Health::Rejecting if (event + item) % 3 != 1 => Err(Failure::Permanent("422".into())),
-            Health::Up | Health::Slow | Health::Rejecting => Ok(()),
+            }
+            .into()),
+            Health::Limiting(every) if (event + item).is_multiple_of(every) => {
+                Err(FailedAttempt::rate_limited(Duration::from_millis(7500)))
+            }
+            Health::Rejecting if (event + item) % 3 != 1 => {
+                Err(Failure::Permanent("422".into()).into())
+            }
+            Health::Up | Health::Slow | Health::Limiting(_) | Health::Rejecting => Ok(()),
         };
         if *request.body != *event.to_string().as_bytes() {
             let problem = format!("{} got a wrong body", self.name);

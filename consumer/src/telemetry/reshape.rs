@@ -38,7 +38,7 @@ impl ReshapeMetrics {
         );
         to.register(
             "refetch_circuit_open",
-            "1 while the circuit breaker of a refetch is open",
+            "1 while the circuit breaker of a refetch is open, or a 429 response with Retry-After holds it",
             self.refetch_circuits.clone(),
         );
     }

@@ -266,7 +266,10 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
         loop {
             let (failed, result) = match self.attempt(delay, has_failed, &error, hold).await? {
                 single::TurnResult::Done => return Ok(()),
-                single::TurnResult::Paused => continue,
+                single::TurnResult::Interrupted => {
+                    delay = Duration::ZERO;
+                    continue;
+                }
                 single::TurnResult::Failed(failed, result) => (failed, result),
             };
             (delay, error) = (Duration::ZERO, failed.failure.to_string());

@@ -15,6 +15,7 @@ use hookgate_message::Received;
 use ring::digest::{Context, SHA256};
 
 use super::{Processor, WorkLease};
+use crate::breaker::throttle::ThrottlePermit;
 use crate::destination::Deliver;
 use crate::event::Event;
 use crate::item::ItemPosition;
@@ -32,6 +33,7 @@ pub(crate) struct ItemBatch<'a, D> {
     pub active: &'a ActiveDestination<D>,
     pub items: &'a Items,
     pub cache: &'a InputCache,
+    pub permit: &'a ThrottlePermit<'a>,
     /// The id of the replay job, which has its own progress.
     pub replay: Option<u64>,
 }
@@ -158,7 +160,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         Ok(state)
     }
 
-    /// Returns `None` if a shutdown, a pause, a reload or a lost lease has interrupted the attempt.
+    /// Returns `None` if a shutdown, a pause, a hold, a reload or a lost lease has interrupted the attempt.
     pub(crate) async fn send_items(
         &self,
         batch: ItemBatch<'_, D>,
@@ -171,6 +173,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
             active,
             items,
             cache,
+            permit,
             replay,
         } = batch;
         let destination = &active.destination;
@@ -195,6 +198,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
             let sent = match rendered.await? {
                 Ok(_) if destination.breaker.is_paused() || !hold.lasts().await => return None,
                 Ok(_) if has_sent && !self.is_current(name, active) => return None,
+                Ok(_) if !permit.is_valid() => return None,
                 Ok(rendered) => {
                     destination
                         .send(&rendered.event(&item), &rendered.head, response)
@@ -202,6 +206,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
                 }
                 Err(failed) => Err(failed),
             };
+            permit.record(&sent);
             if let Err(mut failed) = sent {
                 if has_sent && !is_restarted {
                     (failed.has_advanced, failed.counting) = (true, Counting::Never);

@@ -7,11 +7,12 @@ use tempfile::TempDir;
 
 use super::*;
 use crate::destination::Destination;
-use crate::outcome::Failure;
+use crate::outcome::{FailedAttempt, Failure};
 use crate::parking::file::FileParking;
 use crate::routing::Declaration;
 
-/// Records the ids of the events that it accepts. Rejects the body `reject: ERROR` with that error.
+/// Records the ids of the events that it accepts. Rejects the body `reject: ERROR` with that error, and responds to the id
+/// `limited` with 429.
 #[derive(Default)]
 pub(crate) struct Recorder(pub Mutex<Vec<String>>);
 
@@ -22,6 +23,13 @@ impl Deliver for Recorder {
         }
         self.0.lock().unwrap().push(event.id.to_owned());
         Ok(())
+    }
+
+    async fn try_deliver(&self, event: &Received<'_>) -> Result<(), FailedAttempt> {
+        if event.id == "limited" {
+            return Err(FailedAttempt::rate_limited(Duration::from_mins(1)));
+        }
+        Ok(self.deliver(event).await?)
     }
 }
 

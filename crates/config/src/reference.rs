@@ -94,7 +94,7 @@ pub fn write_section<'a>(
         let kind = match key.rust_type.as_str() {
             "Size" => "size",
             "Rate" => "rate",
-            "EventRate" => "number or string",
+            "EventRate" | "RequestRate" => "number or string",
             "Time" | "Duration" => "duration",
             "Ttl" => "duration or `\"auto\"`",
             "String" | "SecretRef" => "string",

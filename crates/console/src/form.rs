@@ -16,6 +16,8 @@ pub(crate) enum InputKind {
     /// A JSON object.
     Json,
     Number,
+    /// A whole number, or a text such as `30/m`, which the API validates.
+    Rate,
     /// A setting that is off by default.
     Switch,
     /// One of these values, or the default. `true` and `false` are booleans.
@@ -196,6 +198,7 @@ impl Input {
             | InputKind::Json
             | InputKind::Exact
             | InputKind::Number
+            | InputKind::Rate
             | InputKind::Select(_) => plain(value),
             InputKind::List | InputKind::Statuses => items().join(", "),
             InputKind::Headers => {
@@ -272,6 +275,9 @@ impl Input {
                 .parse::<u32>()
                 .map_err(|_| invalid("the value must be a whole number"))?
                 .into(),
+            InputKind::Rate => text
+                .parse::<u32>()
+                .map_or_else(|_| text.into(), Value::from),
             InputKind::Switch => true.into(),
             InputKind::List => items.collect(),
             InputKind::Statuses => items

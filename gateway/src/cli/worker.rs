@@ -38,7 +38,7 @@ pub enum ParkedCommand {
 /// The subcommands of `destinations`.
 #[derive(Debug, Subcommand)]
 pub enum DestinationsCommand {
-    /// List the running worker's destinations and their states: active, circuit-open or paused
+    /// List the running worker's destinations and their states: active, rate-limited, circuit-open or paused
     List {
         /// List this tenant's destinations and their URLs through the management API instead
         #[arg(value_parser = api::name)]

@@ -9,6 +9,7 @@ use hookgate_config::secret::SecretRef;
 use hookgate_net::forward::RequestMode;
 use serde::Deserialize;
 
+use super::rate::RequestRate;
 use super::{
     BasicAuth, KafkaTable, OAuth2, RefetchTable, TemplateTable, TransformOptions, optional_time,
     pem_reference, time,
@@ -94,8 +95,9 @@ pub struct Destination {
     pub connect_timeout: Duration,
     /// Without `merge`: the maximum number of concurrent attempts. A relay allows at most 1000. Default 32.
     pub max_concurrent: usize,
-    /// The maximum number of attempts per second. Default 0, which means no limit.
-    pub max_per_second: u32,
+    /// The maximum number of attempts per second and worker, or a rate such as `"30/m"`. Attempts are evenly spaced, and 0 means
+    /// no limit. Default: 1 with the Slack preset, 2 with the PagerDuty preset, and otherwise 0.
+    pub max_per_second: Option<RequestRate>,
     /// With `url`: whether loopback and private network addresses are allowed. Default `false`.
     pub allow_private: bool,
     /// The number of consecutive failures that opens the circuit breaker, which suspends deliveries. For destinations
@@ -163,6 +165,22 @@ impl Destination {
             )
             .collect()
     }
+
+    /// Returns the minimum time between attempts, which is zero without a limit.
+    pub(in crate::config) fn interval(&self) -> Duration {
+        let preset = self
+            .template
+            .as_ref()
+            .and_then(|table| table.preset.as_ref());
+        let preset = preset.map(|name| name.trim().to_ascii_lowercase());
+        match (self.max_per_second, preset.as_deref()) {
+            (Some(RequestRate(interval)), _) => interval,
+            // Slack allows a webhook one message per second, and PagerDuty allows an integration 120 events per minute.
+            (None, Some("slack")) => Duration::from_secs(1),
+            (None, Some("pagerduty")) => Duration::from_millis(500),
+            (None, _) => Duration::ZERO,
+        }
+    }
 }
 
 impl RefetchTable {
@@ -179,7 +197,7 @@ impl RefetchTable {
             allow_private: self.allow_private,
             timeout: self.timeout,
             max_concurrent: usize::MAX,
-            max_per_second: self.max_per_second,
+            max_per_second: Some(self.max_per_second),
             breaker_failures: self.breaker_failures,
             breaker_rest: self.breaker_rest,
             ..Destination::default()
@@ -219,7 +237,7 @@ impl Default for Destination {
             timeout: Duration::from_secs(30),
             connect_timeout: Duration::from_secs(5),
             max_concurrent: 32,
-            max_per_second: 0,
+            max_per_second: None,
             allow_private: false,
             breaker_failures: breaker::Limits::default().failures,
             breaker_rest: None,

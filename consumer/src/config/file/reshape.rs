@@ -8,6 +8,7 @@ use hookgate_config::secret::SecretRef;
 use hookgate_config::units::Size;
 use serde::Deserialize;
 
+use super::rate::RequestRate;
 use super::{BasicAuth, OAuth2, optional_time, size, time};
 
 /// The [templates](../guides/filters.md) that build each request.
@@ -52,8 +53,8 @@ pub(in crate::config) struct RefetchTable {
     /// The timeout for the whole response. Default `"10s"`.
     #[serde(deserialize_with = "time")]
     pub timeout: Duration,
-    /// The maximum number of requests per second and worker, or 0 for no limit. Default 10.
-    pub max_per_second: u32,
+    /// The maximum number of requests per second and worker, a rate such as `"30/m"`, or 0 for no limit. Default 10.
+    pub max_per_second: RequestRate,
     /// The number of consecutive failures that opens this request's circuit breaker. Default 5.
     pub breaker_failures: u32,
     /// How long that circuit breaker stays open. Default: an interval that grows from 1 to 30 seconds.
@@ -76,7 +77,7 @@ impl Default for RefetchTable {
             proxy: None,
             allow_private: false,
             timeout: Duration::from_secs(10),
-            max_per_second: 10,
+            max_per_second: RequestRate(Duration::from_millis(100)),
             breaker_failures: 5,
             breaker_rest: None,
             max_body: Size(1 << 20),

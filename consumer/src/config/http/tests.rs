@@ -1,11 +1,17 @@
 use crate::config::tests::loaded;
+use crate::destination::Deliver as _;
+
+/// Returns a configuration whose destination has these settings.
+fn configuration(settings: &str) -> String {
+    format!(
+        "[queue]\nurl = 'http://127.0.0.1:1/0/events.fifo'\n[[routes]]\nto = ['app']\n\
+         [destinations.app]\nurl = 'http://app.test/'\n{settings}"
+    )
+}
 
 /// Returns the problems of a destination with these settings.
 fn problems(settings: &str) -> String {
-    let text = format!(
-        "[queue]\nurl = 'http://127.0.0.1:1/0/events.fifo'\n[[routes]]\nto = ['app']\n\
-         [destinations.app]\nurl = 'http://app.test/'\n{settings}"
-    );
+    let text = configuration(settings);
     let files = [
         ("good", "hidden-value\r\n"),
         ("lines", "hidden\r\nX-B: c"),
@@ -113,5 +119,39 @@ fn expect_problems(cases: &[(&str, &str)]) {
             problems.contains(expected) && !problems.contains("hidden"),
             "{settings}: {problems}"
         );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rate_spaces_the_requests() {
+    for (settings, milliseconds) in [
+        ("", 0),
+        ("max_per_second = 10", 100),
+        ("max_per_second = 0.25", 4_000),
+        ("max_per_second = '30/m'", 2_000),
+        ("max_per_second = '1e-300'", 365 * 86_400_000),
+    ] {
+        let worker = loaded(&configuration(settings), &[]).unwrap().settings;
+        let pace = worker.destinations["app"].call.pace().unwrap();
+        let began = tokio::time::Instant::now();
+        pace.next_request().await;
+        pace.next_request().await;
+        assert_eq!(began.elapsed().as_millis(), milliseconds, "{settings}");
+    }
+    expect_problems(&[
+        ("max_per_second = -1", "not a rate"),
+        ("refetch.max_per_second = '3/x'", "not a rate"),
+    ]);
+}
+
+#[test]
+fn a_preset_has_the_rate_of_its_service_unless_one_is_set() {
+    for (settings, milliseconds) in [
+        ("template.preset = 'Slack'", 1_000),
+        ("template.preset = 'pagerduty'", 500),
+        ("template.preset = 'slack'\nmax_per_second = 0", 0),
+    ] {
+        let written: super::Written = toml::from_str(settings).unwrap();
+        assert_eq!(written.interval().as_millis(), milliseconds, "{settings}");
     }
 }

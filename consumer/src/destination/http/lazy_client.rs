@@ -1,7 +1,7 @@
 //! An HTTP client that exists only while it is used, so that an idle destination costs no connection and no task.
+//! A busy client is replaced regularly, so that a change of DNS takes effect.
 
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
@@ -11,22 +11,25 @@ use http::Request;
 use http_body_util::Full;
 use hyper_util::client::legacy::ResponseFuture;
 use tokio::time::sleep;
+use tokio_util::task::AbortOnDropHandle;
 
-/// How long an idle connection is kept open for reuse. An unused client is dropped after one or two such periods.
+/// How long an idle connection is kept open for reuse.
 pub(super) const IDLE: Duration = Duration::from_secs(30);
+
+/// The age at which a client is dropped. Its connections then get no further requests.
+const MAX_AGE: Duration = Duration::from_mins(1);
 
 type Client = PooledClient<Full<Bytes>>;
 
-/// Creates its client for the first request, and drops it again when no further requests follow.
+/// Creates its client for the first request, and drops it after [`MAX_AGE`].
 pub(crate) struct LazyClient {
     create: Box<dyn Fn() -> Client + Send + Sync>,
-    slot: Arc<ClientSlot>,
+    slot: Arc<ArcSwapOption<ExpiringClient>>,
 }
 
-#[derive(Default)]
-struct ClientSlot {
-    current: ArcSwapOption<Client>,
-    is_used: AtomicBool,
+struct ExpiringClient {
+    client: Client,
+    _expiry: AbortOnDropHandle<()>,
 }
 
 impl LazyClient {
@@ -39,32 +42,29 @@ impl LazyClient {
 
     /// Sends a request. The request keeps its connection even if the client is dropped in the meantime.
     pub fn request(&self, request: Request<Full<Bytes>>) -> ResponseFuture {
-        self.slot.is_used.store(true, Relaxed);
-        if let Some(client) = &*self.slot.current.load() {
-            return client.request(request);
+        if let Some(current) = &*self.slot.load() {
+            return current.client.request(request);
         }
-        let created = Arc::new((self.create)());
-        let empty: Option<Arc<Client>> = None;
+        let slot = Arc::downgrade(&self.slot);
+        let created = Arc::new(ExpiringClient {
+            client: (self.create)(),
+            _expiry: AbortOnDropHandle::new(tokio::spawn(async move {
+                sleep(MAX_AGE).await;
+                if let Some(slot) = slot.upgrade() {
+                    slot.store(None);
+                }
+            })),
+        });
+        let empty: Option<Arc<ExpiringClient>> = None;
         let earlier = self
             .slot
-            .current
             .compare_and_swap(&empty, Some(Arc::clone(&created)));
-        if earlier.is_none() {
-            tokio::spawn(drop_when_idle(Arc::downgrade(&self.slot)));
-        }
-        earlier.as_ref().unwrap_or(&created).request(request)
+        earlier.as_ref().unwrap_or(&created).client.request(request)
     }
-}
 
-async fn drop_when_idle(slot: Weak<ClientSlot>) {
-    loop {
-        sleep(IDLE).await;
-        let Some(slot) = slot.upgrade() else {
-            return;
-        };
-        if !slot.is_used.swap(false, Relaxed) {
-            return slot.current.store(None);
-        }
+    /// Makes later requests use new connections.
+    pub fn reconnect(&self) {
+        self.slot.store(None);
     }
 }
 

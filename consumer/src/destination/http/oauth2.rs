@@ -163,7 +163,7 @@ impl Token {
 /// The access token of one destination.
 pub(super) struct TokenSource {
     settings: OAuth2Settings,
-    client: LazyClient,
+    pub client: LazyClient,
     timeout: Duration,
     cached: Mutex<Option<Arc<Token>>>,
     /// Locked during a token request. Holds the time and the reason of the latest failure.

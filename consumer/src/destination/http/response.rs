@@ -101,11 +101,12 @@ fn text(headers: &HeaderMap, name: HeaderName) -> Option<&str> {
     headers.get(name)?.to_str().ok()
 }
 
-/// Parses `Retry-After`, which is a number of seconds or a date. A date is compared with the response's `Date` header
-/// if there is one, and otherwise with `now`.
+/// Parses `Retry-After`, which is a number of seconds, possibly with a fraction, or a date. A date is compared with the
+/// response's `Date` header if there is one, and otherwise with `now`.
 fn retry_after(headers: &HeaderMap, now: SystemTime) -> Option<Duration> {
-    if let Ok(seconds) = text(headers, RETRY_AFTER)?.parse() {
-        return Some(Duration::from_secs(seconds));
+    if let Ok(seconds) = text(headers, RETRY_AFTER)?.parse::<f64>() {
+        return (seconds.is_finite() && seconds >= 0.0)
+            .then(|| Duration::try_from_secs_f64(seconds).unwrap_or(Duration::MAX));
     }
     let date = |name| httpdate::parse_http_date(text(headers, name)?).ok();
     date(RETRY_AFTER)?

@@ -2,6 +2,7 @@ use std::convert::Infallible;
 use std::sync::{Arc, Mutex};
 
 use data_encoding::BASE64;
+use hookgate_template::{Format, Template};
 use http_body_util::BodyExt as _;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
@@ -12,7 +13,13 @@ use tokio::net::TcpListener;
 use tokio::time::timeout;
 
 use super::*;
+use crate::breaker::{Breaker, Limits};
+use crate::destination::{ConfiguredDestination, Destination};
 use crate::event::{Event, sample};
+use crate::reshape::input::InputCache;
+use crate::reshape::refetch::Refetch;
+use crate::reshape::script::Script;
+use crate::retries::Retries;
 
 type Seen = Arc<Mutex<Vec<(HeaderMap, Bytes)>>>;
 
@@ -62,7 +69,7 @@ async fn scripted(head: &str, piece: &str, times: usize) -> Http {
         drop(listener);
         let mut request = Vec::new();
         while stream.read_buf(&mut request).await? > 0 {
-            if request.ends_with(b"body of e1") {
+            if request.ends_with(b"body of e1") || request.starts_with(b"GET") {
                 stream.write_all(head.as_bytes()).await?;
                 for _ in 0..times {
                     tokio::time::sleep(Duration::from_millis(1)).await;
@@ -129,10 +136,15 @@ async fn the_bytes_come_with_their_event_and_every_secrets_signature() {
 #[tokio::test]
 async fn retry_after_is_seconds_or_a_date() {
     for (value, seconds) in [
-        ("7", Some(7)),
+        ("7", Some(7.0)),
+        ("7.5", Some(7.5)),
+        (".25", Some(0.25)),
+        ("-1", None),
+        ("NaN", None),
+        ("inf", None),
         (
             "Sun, 06 Nov 1994 08:50:07 GMT\r\ndate: Sun, 06 Nov 1994 08:49:37 GMT",
-            Some(30),
+            Some(30.0),
         ),
         ("Sun, 06 Nov 1994 08:50:07 GMT", None),
         ("soon", None),
@@ -140,7 +152,11 @@ async fn retry_after_is_seconds_or_a_date() {
         let failure = answered(&format!("429 X\r\nretry-after: {value}"))
             .await
             .unwrap_err();
-        assert_eq!(failure.after(), seconds.map(Duration::from_secs), "{value}");
+        assert_eq!(
+            failure.after(),
+            seconds.map(Duration::from_secs_f64),
+            "{value}"
+        );
     }
 }
 
@@ -225,4 +241,76 @@ fn a_weak_secret_is_refused_and_none_is_shown() {
     assert!(matches!(Secret::new(b"whsec_?"), Err(HttpError::NotBase64)));
     let secret = Secret::new(b"0123456789abcdef").unwrap();
     assert_eq!(format!("{secret:?}"), "Secret(withheld)");
+}
+
+/// Asserts that an attempt tried to connect again, which the server of [`scripted`] refuses.
+fn assert_reconnected(result: Result<(), Failure>) {
+    let error = result.unwrap_err().to_string();
+    assert!(error.starts_with("no connection to"), "{error}");
+}
+
+#[tokio::test]
+async fn a_busy_connection_is_replaced_after_a_minute() {
+    let http = scripted("204 X", "", 0).await;
+    for _ in 0..3 {
+        deliver(&http).await.unwrap();
+        tokio::time::pause();
+        tokio::time::sleep(Duration::from_secs(21)).await;
+        tokio::time::resume();
+    }
+    assert_reconnected(deliver(&http).await);
+}
+
+#[tokio::test]
+async fn a_probe_uses_a_new_connection() {
+    let http = scripted("503 X\r\ncontent-length: 0", "", 0).await;
+    let destination = Destination {
+        call: ConfiguredDestination::Http(Box::new(http)),
+        breaker: Breaker::new(Limits {
+            failures: 2,
+            rest: Duration::ZERO,
+        }),
+    };
+    let message = sample("a", "e1", 1).whole();
+    let event = Event::read(&message).unwrap();
+    let order = Retries::new(&destination.breaker, false).probe_order("acme", "a");
+    let attempt = async || {
+        let turn = destination.turn(order).await;
+        let outcome = destination
+            .attempt(&event, turn, &mut ResponseCapture::default())
+            .await;
+        outcome.map_err(|failed| failed.failure)
+    };
+    for _ in 0..2 {
+        assert!(attempt().await.unwrap_err().to_string().starts_with("503"));
+    }
+    assert_reconnected(attempt().await);
+}
+
+#[tokio::test]
+async fn only_a_429_with_a_delay_holds_a_refetched_api() {
+    for (head, is_held) in [
+        ("429 X\r\nretry-after: 500.5", true),
+        ("429 X\r\nretry-after: 0", false),
+        ("429 X", false),
+        ("503 X\r\nretry-after: 500", false),
+    ] {
+        let refetch = Refetch {
+            api: Destination {
+                call: scripted(&format!("{head}\r\ncontent-length: 0"), "", 0).await,
+                breaker: Breaker::new(Limits::default()),
+            },
+            path: Script {
+                program: Arc::new(Template::compile("/a", Format::Path).unwrap()),
+                ..Script::invalid_filter()
+            },
+            max_body: 1,
+        };
+        let message = sample("a", "e1", 1).whole();
+        let event = Event::read(&message).unwrap();
+        let order = Retries::new(&refetch.api.breaker, false).probe_order("acme", "a");
+        let fetched = refetch.fetch(&event, &InputCache::default(), order).await;
+        assert!(fetched.err().unwrap().failure.may_pass(), "{head}");
+        assert_eq!(refetch.api.breaker.throttle.is_held(), is_held, "{head}");
+    }
 }

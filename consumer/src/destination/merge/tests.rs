@@ -48,7 +48,7 @@ impl Warehouse {
             max_events: 1_000,
             linger: Duration::ZERO,
             timeout: Duration::from_mins(1),
-            max_per_second: 0,
+            interval: Duration::ZERO,
         }
     }
 

@@ -37,7 +37,7 @@ fn wallet(database: DatabaseSettings, seconds: u64) -> Destination<impl Deliver>
 async fn attempt(to: &Destination<impl Deliver>, id: &str) -> Result<(), Failure> {
     let (whole, turn) = (
         sample("a", id, 1).whole(),
-        to.turn(crate::retries::Retries::new(&to.breaker, false).probe_order())
+        to.turn(crate::retries::Retries::new(&to.breaker, false).probe_order("acme", "a"))
             .await,
     );
     let outcome = to

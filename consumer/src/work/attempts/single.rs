@@ -8,6 +8,7 @@ use hookgate_payloads::PayloadError;
 use tokio::time::{Instant, sleep};
 
 use super::{AttemptSeries, CANCELLED, SeriesEnd, Undelivered};
+use crate::breaker::ProbeOrder;
 use crate::broker::REST;
 use crate::clock::wall_ms;
 use crate::destination::{Deliver, TemplatedHead, Turn, report};
@@ -26,13 +27,32 @@ use crate::work::{Waiting, WorkLease};
 
 pub(super) enum TurnResult {
     Done,
-    /// The destination was paused before all items had been sent.
-    Paused,
+    /// The destination was paused or held before all requests had been sent.
+    Interrupted,
     /// The failure, and the value of the `result` label.
     Failed(FailedAttempt, &'static str),
 }
 
 impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
+    fn probe_order(&self) -> ProbeOrder {
+        self.retries
+            .probe_order(self.event.tenant, self.event.group)
+    }
+
+    /// Waits while the refetched API is held. Events that waited with their turns would reach the destination in a burst.
+    async fn wait_for_refetch(&self) {
+        if let Some(reshaper) = &self.active.declaration.reshaper
+            && let Some(refetch) = &reshaper.refetch
+        {
+            let throttle = &refetch.api.breaker.throttle;
+            drop(
+                throttle
+                    .admit(self.probe_order().key, !self.retries.is_new())
+                    .await,
+            );
+        }
+    }
+
     /// Waits for `delay`, for the destination's limits, and for the body of a large event. An unavailable payload store uses
     /// up no attempts.
     async fn next_turn(
@@ -53,8 +73,9 @@ impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
                 if !delay.is_zero() {
                     sleep(delay).await;
                 }
+                self.wait_for_refetch().await;
                 let share = self.work.memory_share(self.active, self.message).await;
-                let turn = destination.turn(self.retries.probe_order()).await;
+                let turn = destination.turn(self.probe_order()).await;
                 Ok((turn, self.work.fetch(self.message, share).await?))
             });
             match self
@@ -78,7 +99,7 @@ impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
         }
         match &self.active.declaration.reshaper {
             Some(reshaper) => reshaper
-                .items(event, cache, self.retries.probe_order())
+                .items(event, cache, self.probe_order())
                 .await
                 .map(Some),
             None => Ok(Some(Items::Original)),
@@ -110,15 +131,8 @@ impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
                 has_failed,
                 breaker,
             };
-            let made = self
-                .wait_for(
-                    Box::pin(self.items(event, cache)),
-                    waiting,
-                    false,
-                    error,
-                    hold,
-                )
-                .await?;
+            let made = Box::pin(self.items(event, cache));
+            let made = self.wait_for(made, waiting, false, error, hold).await?;
             items = made
                 .transpose()
                 .ok_or(SeriesEnd::Undelivered(Undelivered::Filtered))?;
@@ -135,6 +149,9 @@ impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
             telemetry.dropped_by_transform(self.event, name);
             return Ok(TurnResult::Done);
         }
+        if !permit.throttle.is_valid() {
+            return Ok(TurnResult::Interrupted);
+        }
         failpoint::here(failpoint::BEFORE_EFFECT);
         let (mut response, began) = (telemetry.history.capture(self.event), Instant::now());
         let (outage, span) = (breaker.time_open(), AttemptSpan::start(event, name));
@@ -148,11 +165,14 @@ impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
                     active,
                     items,
                     cache,
+                    permit: &permit.throttle,
                     replay: None,
                 };
                 match Box::pin(self.work.send_items(batch, event, hold, &mut response)).await {
                     Some(outcome) => outcome,
-                    None if breaker.is_paused() => return Ok(TurnResult::Paused),
+                    None if breaker.is_paused() || !permit.throttle.is_valid() => {
+                        return Ok(TurnResult::Interrupted);
+                    }
                     None => return Err(self.effect_of_reloads(error).unwrap_or(CANCELLED)),
                 }
             }

@@ -220,9 +220,7 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
             .get(target.destination)
             .filter(|_| !target.must_wait);
         let reason = match (mode, active) {
-            (DispatchMode::Attempt(origin, pending), Some(active))
-                if !active.load.is_slow() && !active.destination.breaker.is_open() =>
-            {
+            (DispatchMode::Attempt(origin, pending), Some(active)) if self.may_attempt(active) => {
                 match self.attempt(target, active, *origin, *pending).await? {
                     Some(reason) => reason,
                     None => return Ok(()),
@@ -233,6 +231,14 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
         };
         Box::pin(self.add(target, reason)).await?;
         Ok(())
+    }
+
+    /// Returns whether to attempt the event straight from the queue.
+    fn may_attempt(&self, active: &ActiveDestination<D>) -> bool {
+        let breaker = &active.destination.breaker;
+        // In the backlog, a probe could wait behind all keys of the limited tenant.
+        (!active.load.is_slow() && !breaker.is_blocking())
+            || breaker.throttle.awaits_probe_of(self.received.tenant)
     }
 
     /// Attempts the event until it is delivered or must move. Returns the reason if it has yet to be added.
@@ -259,12 +265,13 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
             if let Ok(result) = timeout(patience.check_interval(), &mut attempts).await {
                 break result;
             }
-            // A slow destination that is the worker's only one delays nobody else.
-            let is_slow = !lease.has_failed() && !active.destination.breaker.is_open();
+            // A slow destination that is the worker's only one delays nobody else, but a low rate can outlast the queue's limits.
+            let is_slow = !lease.has_failed() && !active.destination.breaker.is_blocking();
             let may_move = !is_slow
+                || active.destination.has_low_rate()
                 || active.is_refetch_suspended() == Some(true)
                 || self.worker.work.routing.load().has_several_destinations();
-            let is_due = active.destination.breaker.is_open() || patience.has_ended();
+            let is_due = active.destination.breaker.is_blocking() || patience.has_ended();
             if !(may_move && is_due && self.hold.lasts().await) {
                 continue;
             }

@@ -17,7 +17,7 @@ use crate::work::{LOG_TARGET, Waiting, WorkLease, report_parked};
 /// How long after a write an operator's retry may continue without checking that it has not been stopped.
 const FRESH_RETRY: Duration = Duration::from_millis(100);
 
-/// How often a waiting entry checks whether the circuit has opened.
+/// How often a waiting entry checks whether the circuit has opened or a hold has begun.
 const CIRCUIT_CHECK: Duration = Duration::from_secs(1);
 
 /// The lease for one entry. It is acquired at the latest when the destination is ready for the attempt.
@@ -133,7 +133,7 @@ impl WorkLease for EntryLease<'_> {
         if self.state == BacklogState::Retry || !self.is_held.load(Relaxed) {
             return std::future::pending().await;
         }
-        while !waiting.has_failed && !waiting.breaker.is_open() {
+        while !waiting.has_failed && !waiting.breaker.is_blocking() {
             sleep(CIRCUIT_CHECK).await;
         }
     }

@@ -235,7 +235,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                     due.keys.clear();
                     drain.is_stale.store(true, SeqCst);
                 }
-                if let Some(key) = due.keys.pop_front() {
+                if let Some(key) = self.take_key(name, &mut due.keys) {
                     self.spawn_key(
                         BacklogId {
                             key,
@@ -270,6 +270,20 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                 drain.is_stale.store(true, SeqCst);
             }
         }
+    }
+
+    /// Takes the next key. During a hold, a key that can probe for another tenant goes first.
+    fn take_key(&self, name: &str, keys: &mut VecDeque<String>) -> Option<String> {
+        let routing = self.work.routing.load();
+        let throttle = routing.get(name).map(|to| &to.destination.breaker.throttle);
+        let probe = throttle.filter(|it| it.is_held()).and_then(|throttle| {
+            // A key starts with its tenant, unless it was replaced by a digest.
+            keys.iter().position(|key| {
+                key.split_once('.')
+                    .is_some_and(|(tenant, _)| throttle.awaits_probe_of(tenant))
+            })
+        });
+        keys.remove(probe.unwrap_or(0))
     }
 
     fn spawn_key(&self, id: BacklogId, drain: &Arc<DestinationDrain>) {

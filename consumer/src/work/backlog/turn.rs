@@ -113,7 +113,8 @@ impl<D: Deliver, P: Parking> EntryTurn<'_, D, P> {
         // Taking the lease before the destination's turn keeps the destination busy during the write. It is postponed if
         // the wait may be long, or must not count as an interrupted attempt.
         let is_eager = (routing.get(name))
-            .is_some_and(|active| !active.destination.breaker.is_open())
+            .map(|active| &active.destination)
+            .is_some_and(|to| !to.breaker.is_blocking() && !to.has_low_rate())
             && record.interrupted == 0
             && record.lease.is_none();
         let selection = Selection {

@@ -9,6 +9,7 @@ use hookgate_template::program::{Item, Program, ProgramError};
 use tokio_util::sync::CancellationToken;
 
 use super::*;
+use crate::breaker::throttle::KeyDigest;
 use crate::event::sample;
 use crate::parking::FailureRecord;
 use crate::parking::command::{Command, CommandKind};
@@ -85,11 +86,14 @@ async fn send(
     let reshaper = active.declaration.reshaper.as_ref().unwrap();
     let items = reshaper.transformed(&received, None).await.unwrap();
     let (cache, mut response) = (InputCache::default(), ResponseCapture::default());
+    let throttle = &active.destination.breaker.throttle;
+    let permit = throttle.admit(KeyDigest::new("acme", "a"), false).await;
     let batch = ItemBatch {
         name: "app",
         active: active.as_ref(),
         items: &items,
         cache: &cache,
+        permit: &permit,
         replay: None,
     };
     let seen = &active.destination.call.0;
@@ -166,4 +170,21 @@ async fn removing_a_half_sent_batch_deletes_its_progress() {
         Box::pin(command.run(&*work.parking, 1)).await.unwrap();
         assert!(!has_progress(&work).await, "{what:?}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_hold_interrupts_a_batch_and_the_first_item_of_a_probe_ends_the_hold() {
+    let (work, _directory) = processor(splitting());
+    let routing = work.routing.load_full();
+    let throttle = &routing.get("app").unwrap().destination.breaker.throttle;
+    let other = throttle.admit(KeyDigest::new("acme", "b"), false).await;
+    let limit = |sent: usize| {
+        if sent == 1 {
+            other.record::<()>(&Err(FailedAttempt::rate_limited(std::time::Duration::MAX)));
+        }
+        true
+    };
+    assert_eq!(attempt(&work, limit).await, ["e_0"]);
+    let sent = attempt(&work, |sent| throttle.is_held() == (sent == 0)).await;
+    assert_eq!(sent, ["e_1", "e_2"]);
 }

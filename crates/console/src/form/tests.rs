@@ -133,3 +133,11 @@ fn a_template_keeps_its_line_breaks_until_it_is_changed() {
         "o"
     );
 }
+
+#[test]
+fn a_rate_is_stored_as_a_number_where_possible() {
+    for (form, rate) in [("rate=7", json!(7)), ("rate=30/m", json!("30/m"))] {
+        let inputs = vec![Input::new(&["rate"], "Rate", InputKind::Rate)];
+        assert_eq!(submit(inputs, &json!({}), form).unwrap()["rate"], rate);
+    }
+}

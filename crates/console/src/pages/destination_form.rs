@@ -89,8 +89,9 @@ fn delivery(visit: &Visit, is_http: bool) -> Section {
         Input::new(
             &["max_per_second"],
             "Maximum attempts per second",
-            InputKind::Number,
-        ),
+            InputKind::Rate,
+        )
+        .help("Enter a number, or a rate such as 30/m."),
         text(&["notify_after"], "Notify after")
             .example("1m")
             .help("How long attempts must fail before a notification is sent."),

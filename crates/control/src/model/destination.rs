@@ -47,8 +47,8 @@ pub(crate) struct DestinationSettings {
     pub retry_statuses: Option<Vec<NumberOrText>>,
     /// Statuses that park the key immediately.
     pub park_statuses: Option<Vec<NumberOrText>>,
-    /// The maximum number of attempts per second.
-    pub max_per_second: Option<u32>,
+    /// The maximum number of attempts per second, or a rate such as `30/m`.
+    pub max_per_second: Option<NumberOrText>,
     /// The templates from which the request is built.
     pub template: Option<TemplateSettings>,
     /// `redact` or `split`. An admin token may also name a WebAssembly file that every process has.

@@ -26,8 +26,9 @@ pub(super) fn refetch(settings: &Value) -> Section {
         input(
             "max_per_second",
             "Maximum refetches per second",
-            InputKind::Number,
+            InputKind::Rate,
         )
+        .help("Enter a number, or a rate such as 30/m.")
         .example("10"),
         input("max_body", "Maximum size of the response", InputKind::Text).example("1MiB"),
         input(

@@ -7,6 +7,7 @@ use serde_json::Value;
 use utoipa::ToSchema;
 
 use super::{BasicAuth, OAuth2Client, present_secrets, secret_entries};
+use crate::model::NumberOrText;
 use crate::model::secret::{Secret, SecretFields};
 
 /// The templates from which a request is built.
@@ -55,8 +56,8 @@ pub(crate) struct RefetchSettings {
     pub allow_private: Option<bool>,
     /// The timeout of the request, such as `10s`.
     pub timeout: Option<String>,
-    /// The maximum number of requests per second, or 0 for no limit.
-    pub max_per_second: Option<u32>,
+    /// The maximum number of requests per second, a rate such as `30/m`, or 0 for no limit.
+    pub max_per_second: Option<NumberOrText>,
     /// The number of consecutive failures that opens the circuit breaker.
     pub breaker_failures: Option<u32>,
     /// How long the circuit breaker stays open.
