@@ -9,8 +9,12 @@ use crate::outcome::FailedAttempt;
 /// Separates the parts of a mark. It does not occur in a digest.
 pub(crate) const SEPARATOR: char = ':';
 
+/// The start of an error that lists the destinations that are owed an event.
+pub(crate) const STILL_OWED: &str = "this event has yet to reach";
+
 /// The beginnings of the worker's errors that quote the error of the last attempt after their first colon.
-const QUOTING_ERRORS: [&str; 3] = [
+const QUOTING_ERRORS: [&str; 4] = [
+    STILL_OWED,
     "still failing after ",
     "not delivered before ",
     "the destination `",

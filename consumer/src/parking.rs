@@ -22,6 +22,7 @@ pub mod file;
 pub(crate) mod items;
 pub(crate) mod kept;
 pub mod postgres;
+pub(crate) mod unrouted;
 pub(crate) mod view;
 
 use std::future::Future;

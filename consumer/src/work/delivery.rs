@@ -8,8 +8,10 @@ use super::attempts::{Origin, Selection, Undelivered};
 use super::{Processor, WorkError, WorkLease};
 use crate::destination::Deliver;
 use crate::event::Event;
-use crate::parking::backlog::record::{EntryRoute, WITHOUT_ROUTE};
-use crate::parking::{FailureRecord, ParkedEvent, Parking, is_finished};
+use crate::parking::backlog::record::EntryRoute;
+use crate::parking::unrouted::unrouted_error;
+pub(super) use crate::parking::unrouted::{NO_ROUTE, unrouted_message};
+use crate::parking::{FailureRecord, Parking, is_finished};
 use crate::reshape::input::InputCache;
 use crate::reshape::script::Script;
 use crate::routing::filter::decide;
@@ -27,10 +29,6 @@ pub(super) enum DeliveryResult {
     },
     Dead(FailureRecord, Vec<String>),
 }
-
-/// The error of an event that no route matches.
-pub(super) const NO_ROUTE: &str =
-    "no route matches this event: add a route, with `to = []` to drop such events";
 
 /// Returns the `outcome` label of an event that has reached all of its destinations, `at`.
 pub(super) fn done_label(at: &[String], is_filtered: bool) -> &'static str {
@@ -58,34 +56,6 @@ pub(super) fn unattempted_at(destination: &str, error: String) -> FailureRecord 
         destination: destination.to_owned(),
         ..unattempted(error)
     }
-}
-
-/// Returns the error of an event that is owed to a destination without a route.
-pub(super) fn unrouted_message(destination: &str) -> String {
-    format!("{WITHOUT_ROUTE} `{destination}` any more")
-}
-
-/// Returns the failure of an event that is owed to a destination without a route, and to `others`. The text lists them all,
-/// because every implementation of [`Parking`] preserves it.
-fn unrouted_failure(destination: &str, others: &[String]) -> FailureRecord {
-    let mut error = unrouted_message(destination);
-    if !others.is_empty() {
-        error = format!(
-            "{error}, and this one also waits for `{}`",
-            others.join("`, `")
-        );
-    }
-    error += ": the key continues when the routes return, or after `parked retry` with a route to a new destination or with \
-        `to = []`";
-    unattempted_at(destination, error)
-}
-
-/// Returns all destinations of an [`unrouted_failure`], or nothing if the event is parked for another reason.
-pub(super) fn owed_destinations(parked: &ParkedEvent) -> Vec<&str> {
-    let error = parked.failed.as_ref().map(|failed| &failed.error);
-    let parts = error.and_then(|error| error.strip_prefix(WITHOUT_ROUTE)?.split_once(": "));
-    let (list, _) = parts.unwrap_or_default();
-    list.split('`').skip(1).step_by(2).collect()
 }
 
 impl<D: Deliver, P: Parking> Processor<D, P> {
@@ -248,7 +218,10 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
                 .map(str::to_owned),
         );
         match unrouted.split_first() {
-            Some((name, rest)) => Err(unrouted_failure(name, &[rest, pending].concat())),
+            Some((name, rest)) => Err(unattempted_at(
+                name,
+                unrouted_error(name, &[rest, pending].concat()),
+            )),
             None => Ok(routing.version),
         }
     }

@@ -33,7 +33,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         };
         let mut was_noted = !lookup.done.is_empty();
         if (self.refresh.get().is_some() || was_noted || !lookup.records.is_empty())
-            && let Some(at) = Box::pin(self.hold_or_discard(event, &lookup, hold)).await?
+            && let Some(at) = Box::pin(self.hold_or_discard(event, &lookup, true, hold)).await?
         {
             self.telemetry.event(if at.is_empty() {
                 "dropped"

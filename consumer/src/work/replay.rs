@@ -9,7 +9,7 @@ use hookgate_payloads::PayloadError;
 
 use super::attempts::Origin;
 use super::backlog::dispatch::DispatchMode;
-use super::delivery::{DeliveryResult, owed_destinations, unattempted};
+use super::delivery::{DeliveryResult, unattempted};
 use super::{Processor, WorkError, WorkLease, report_failed_again};
 use crate::destination::Deliver;
 use crate::event::Event;
@@ -37,7 +37,9 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
             let failed = unattempted(PayloadError::NotConfigured.to_string());
             return self.fail_again(parked, failed, lookup.done, &**hold).await;
         }
-        if let Some(at) = Box::pin(self.hold_or_discard(event, &lookup, hold)).await? {
+        // A held event is routed again when it is released, which would leave out a destination without a route.
+        let may_move = parked.owed_destinations().is_empty();
+        if let Some(at) = Box::pin(self.hold_or_discard(event, &lookup, may_move, hold)).await? {
             return self.unpark(&parked, &at, false, &**hold).await;
         }
         let owed = self.still_owed(&parked, &lookup.done, rate);
@@ -86,7 +88,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
     ) -> Result<bool, WorkError> {
         let (event, history) = (&parked.event, &self.telemetry.history);
         let failed_at = parked.failed.as_ref().map(|failed| &failed.destination);
-        let owed = owed_destinations(parked);
+        let owed = parked.owed_destinations();
         if owed.is_empty()
             && let Some(name) = failed_at.filter(|name| !name.is_empty() && !at.contains(name))
         {
@@ -122,11 +124,12 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
     async fn fail_again(
         &self,
         parked: ParkedEvent,
-        failed: FailureRecord,
+        mut failed: FailureRecord,
         done: Vec<String>,
         hold: &impl WorkLease,
     ) -> Result<bool, WorkError> {
         report_failed_again(&self.telemetry, &parked.event, &failed);
+        failed.keep_owed(&without(&parked.owed_destinations(), &done));
         let failed = Some(failed.after(parked.failed.as_ref()));
         let parked = ParkedEvent {
             failed,

@@ -6,7 +6,6 @@ use std::collections::HashMap;
 use hookgate_message::Received;
 
 use super::Processor;
-use super::delivery::owed_destinations;
 use crate::clock::wall_ms;
 use crate::destination::Deliver;
 use crate::parking::backlog::record::{EntryRoute, RetryRate};
@@ -15,6 +14,7 @@ use crate::parking::view::ParkedView;
 use crate::parking::{ParkedEvent, Parking, ParkingError};
 use crate::reshape::input::InputCache;
 use crate::routing::changes::without;
+use crate::routing::tenant::is_held;
 
 /// The maximum number of new parked keys that one round reads, so that they do not delay operators' retries.
 const READS_PER_ROUND: usize = 100;
@@ -31,9 +31,14 @@ struct AwaitedRoutes {
 
 impl AwaitedRoutes {
     fn of(parked: &ParkedEvent) -> Option<Self> {
+        let failed = parked
+            .failed
+            .as_ref()
+            .filter(|failed| failed.awaits_routes())?;
         Some(Self {
             event: EntryRoute::of(&Received::read_unresolved(&parked.event.message).ok()?),
-            destinations: owed_destinations(parked)
+            destinations: failed
+                .owed_destinations()
                 .into_iter()
                 .map(str::to_owned)
                 .collect(),
@@ -54,7 +59,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         done: &[String],
         rate: RetryRate,
     ) -> Vec<String> {
-        let mut owed = without(&owed_destinations(parked), done);
+        let mut owed = without(&parked.owed_destinations(), done);
         if owed.is_empty() {
             return Vec::new();
         }
@@ -78,7 +83,8 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
     fn has_route_returned(&self, awaited: &AwaitedRoutes) -> bool {
         let routing = self.routing.load();
         let routes = routing.source_routes(&awaited.event.tenant, &awaited.event.source);
-        awaited.destinations.iter().all(|name| routes.names(name))
+        !is_held(routing.tenant(&awaited.event.tenant))
+            && awaited.destinations.iter().all(|name| routes.names(name))
     }
 
     /// Marks the keys whose route has returned for retry. `keys` are those that are parked for all destinations.

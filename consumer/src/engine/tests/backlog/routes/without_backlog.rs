@@ -1,15 +1,33 @@
 //! Tests routes that are deleted while an event waits in a worker without a backlog.
 
 use super::*;
+use crate::route::RouteIndex;
+use crate::routing::ActiveDestinations;
+use crate::routing::tenant::{TenantMode, TenantRouting};
 use crate::work::unrouted::ParkingCauses;
+
+fn set_mode(work: &Processor<Effects, FileParking>, mode: TenantMode) {
+    work.refresh
+        .get_or_init(|| Box::new(|_| Box::pin(async { true })));
+    let tenant = TenantRouting::new(
+        1,
+        mode,
+        ActiveDestinations::default(),
+        RouteIndex::default(),
+    );
+    work.replace_tenant("a+b", Some(tenant));
+}
 
 /// Sends two events of one key to `a` and `b`. While the first waits for `a`, takes `steps`: routes, `retry`, `none` for no
 /// routes, `drop` for `to = []`, or `returns` for routes that last only until the key is marked for retry.
+/// `enable` turns the backlog on, `pause` and `resume` concern the tenant, and `reject` makes `b` fail once.
 /// Returns the events of `a`, `b` and `c`, and the number of parked events.
 async fn outcome(steps: &str) -> ([String; 3], u64) {
     let names = ["a", "b", "c"];
     let mut fleet = Fleet::new(names.map(|name| (name, ms(1))));
-    fleet.rig.has_backlog = false;
+    fleet.rig.has_backlog = steps.contains("enable");
+    let store = fleet.rig.parking.backlog().unwrap().0;
+    store.put_setting(ENABLED, "false").await.unwrap();
     fleet.fail("a", &["e0"]);
     for id in numbered("e", 2) {
         fleet.send("a+b", "e", &id);
@@ -27,6 +45,12 @@ async fn outcome(steps: &str) -> ([String; 3], u64) {
                             .await
                             .unwrap();
                         continue;
+                    }
+                    "enable" => store.put_setting(ENABLED, "true").await.unwrap(),
+                    "pause" => set_mode(work, TenantMode::Hold),
+                    "resume" => set_mode(work, TenantMode::Deliver),
+                    "reject" => {
+                        fleet.destinations["b"].fail("e0", Failure::Permanent("no".into()), 1);
                     }
                     "none" => fleet.reload(work, Vec::new()),
                     "drop" => fleet.reload(
@@ -82,4 +106,20 @@ async fn only_a_retry_moves_or_drops_the_event() {
 #[tokio::test(start_paused = true)]
 async fn a_retry_that_a_worker_started_drops_nothing_under_other_routes() {
     assert_outcome("b returns drop", ["", "", ""], 2).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_retry_during_the_tenants_pause_leaves_no_destination_out() {
+    for steps in [
+        "b enable pause retry resume a+b",
+        "b enable pause a+b b resume a+b",
+    ] {
+        assert_outcome(steps, ["e0 e1", "e0 e1", ""], 0).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failed_retry_keeps_the_destinations_and_waits_for_an_operator() {
+    assert_outcome("none reject a+b", ["e0", "", ""], 2).await;
+    assert_outcome("none reject a+b a retry a+b", ["e0 e1", "e0 e1", ""], 0).await;
 }

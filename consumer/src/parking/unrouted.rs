@@ -1,0 +1,65 @@
+//! The errors of events that are parked for lack of a route.
+//!
+//! The text lists the destinations that are owed the event, because every implementation of `Parking` preserves it.
+
+use super::backlog::record::WITHOUT_ROUTE;
+use super::{FailureRecord, ParkedEvent};
+use crate::item::STILL_OWED;
+
+/// The error of an event that no route matches.
+pub(crate) const NO_ROUTE: &str =
+    "no route matches this event: add a route, with `to = []` to drop such events";
+
+/// Returns the start of the error of an event that is owed to a destination without a route.
+pub(crate) fn unrouted_message(destination: &str) -> String {
+    format!("{WITHOUT_ROUTE} `{destination}` any more")
+}
+
+/// Returns the error of an event that is owed to a destination without a route, and to `others`.
+pub(crate) fn unrouted_error(destination: &str, others: &[String]) -> String {
+    let mut error = unrouted_message(destination);
+    if !others.is_empty() {
+        error = format!(
+            "{error}, and this one also waits for `{}`",
+            others.join("`, `")
+        );
+    }
+    error
+        + ": the key continues when the routes return, or after `parked retry` with a route to a new destination or with \
+        `to = []`"
+}
+
+impl FailureRecord {
+    /// Returns whether the event continues by itself when the routes of its destinations return.
+    pub(crate) fn awaits_routes(&self) -> bool {
+        self.error.starts_with(WITHOUT_ROUTE)
+    }
+
+    /// Returns the destinations that the error lists as being owed the event.
+    pub(crate) fn owed_destinations(&self) -> Vec<&str> {
+        let rest = [WITHOUT_ROUTE, STILL_OWED]
+            .iter()
+            .find_map(|start| self.error.strip_prefix(start));
+        let (list, _) = rest
+            .and_then(|rest| rest.split_once(": "))
+            .unwrap_or_default();
+        list.split('`').skip(1).step_by(2).collect()
+    }
+
+    /// Lists the destinations that are still owed the event after a retry has failed for another reason.
+    pub(crate) fn keep_owed(&mut self, owed: &[&str]) {
+        if !owed.is_empty() && !self.awaits_routes() {
+            self.error = format!("{STILL_OWED} `{}`: {}", owed.join("`, `"), self.error);
+        }
+    }
+}
+
+impl ParkedEvent {
+    /// See [`FailureRecord::owed_destinations`].
+    pub(crate) fn owed_destinations(&self) -> Vec<&str> {
+        self.failed
+            .as_ref()
+            .map(FailureRecord::owed_destinations)
+            .unwrap_or_default()
+    }
+}
