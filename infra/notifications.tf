@@ -2,7 +2,7 @@
 # that table only if a route subscribes to this notification.
 
 locals {
-  notification_types = [for type in compact(flatten([for worker in var.worker[*] : worker.routes[*].type])) : type if startswith(type, "hookgate.")]
+  notification_types = [for type in compact(flatten([for worker in var.worker[*] : [for route in worker.routes : concat([route.type], coalesce(route.types, []))]])) : type if startswith(type, "hookgate.")]
   reports_rejections = anytrue([for type in local.notification_types : startswith("hookgate.source.rejecting", split("*", type)[0])])
 
   # With the API, the gateways also read and change parked keys and pauses directly.

@@ -15,6 +15,7 @@ mod http;
 mod kafka;
 mod loader;
 mod merge;
+mod pattern_lint;
 pub(crate) mod preview;
 #[cfg(test)]
 mod reference;
@@ -285,7 +286,7 @@ fn worker(file: &File, loader: &mut Loader<'_>) -> Option<DeclaredWorker> {
             }
             false => routes::read(file, loader),
         };
-    let index = routes::index(&routes);
+    let index = routes::index(file, &routes);
     let worker = Worker {
         destinations,
         routes: routes.iter().map(|(_, (route, _))| route.clone()).collect(),

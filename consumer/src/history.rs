@@ -104,6 +104,16 @@ impl WorkerHistory {
         );
     }
 
+    /// `place` is the tenant's backlog, or empty.
+    pub fn unmatched(&self, event: &Event, place: &str) {
+        self.step(
+            event,
+            StepKind::Filtered,
+            place,
+            "no route matches its type",
+        );
+    }
+
     pub fn dropped_by_routes(&self, event: &Event) {
         self.step(
             event,

@@ -24,6 +24,7 @@ pub use crate::config::sections::{ApiUse, ParsedSections, WorkerSections};
 pub use crate::config::tenant::TenantPlan;
 pub use crate::item::ItemPosition;
 pub use crate::parking::command::report::{DetailedReport, SkippedPart};
+pub use crate::pending_reload::PendingReload;
 pub use crate::program::set_program_name;
 pub use crate::routing::tenant::TenantMode;
 pub use crate::sample::{SampleFailure, SampleResult};
@@ -35,9 +36,10 @@ pub use parking::{ParkingHandle, StoredDestination};
 /// The tables of the worker's sections.
 pub mod tables {
     pub use crate::config::file::{
-        Database, Destination, History, Horizon, Parking, Payloads, Retry, Route, Tenant,
+        Database, Destination, History, Horizon, Parking, Patterns, Payloads, Retry, Route, Tenant,
         WorkerTable, is_worker_table,
     };
+    pub use crate::route::unmatched::Unmatched;
 }
 
 /// Previews of an event's routes and requests.

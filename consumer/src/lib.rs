@@ -82,6 +82,7 @@ mod limits;
 mod notify;
 pub mod outcome;
 pub mod parking;
+mod pending_reload;
 pub mod postgres;
 mod preview;
 mod program;

@@ -22,6 +22,7 @@ use crate::parking::{Parking, ParkingError};
 use crate::reshape::input::InputCache;
 use crate::route::SYSTEM;
 use crate::routing::Routing;
+use crate::routing::changes::without;
 use crate::routing::health::MAX_GAP;
 use crate::work::backlog::BacklogWorker;
 use crate::work::backlog::entry::RoutedEvent;
@@ -257,7 +258,7 @@ impl<'a, D: Deliver, P: Parking> Notifier<'a, D, P> {
             .write(IncidentStage::Pending, notification, wall_ms() + LEASE)
             .await?
         {
-            self.emit(routing, notification).await?;
+            self.emit(routing, notification, &[]).await?;
             let (stage, due) = match notification.kind {
                 NotificationKind::Failing => (IncidentStage::Open, notification.at.min(wall_ms())),
                 NotificationKind::Recovered => (IncidentStage::Reported, wall_ms() + MAX_GAP),
@@ -291,17 +292,29 @@ impl<'a, D: Deliver, P: Parking> Notifier<'a, D, P> {
                 event_id: parked.event_id,
                 error: parked.error.unwrap_or_default(),
             };
-            self.emit(routing, &notification).await?;
+            let notified = self.emit(routing, &notification, &[]).await?;
+            // Either the operator or the tenant may have to add the route.
+            if parked.is_unrouted {
+                let copy = Notification {
+                    owner: notification.tenant.clone(),
+                    // The history identifies a notification by its id and its time.
+                    at: notification.at + 1,
+                    ..notification
+                };
+                self.emit(routing, &copy, &notified).await?;
+            }
             feed.with_parked(VecDeque::pop_front);
         }
         Ok(())
     }
 
-    async fn emit(
+    /// Stores a notification for its subscribers, except those that are already `notified`. Returns their names.
+    async fn emit<'r>(
         &self,
-        routing: &Routing<D>,
+        routing: &'r Routing<D>,
         notification: &Notification,
-    ) -> Result<(), ParkingError> {
+        notified: &[&str],
+    ) -> Result<Vec<&'r str>, ParkingError> {
         let BacklogWorker { work, runtime } = self.worker;
         let event = notification.event(
             routing
@@ -312,8 +325,12 @@ impl<'a, D: Deliver, P: Parking> Notifier<'a, D, P> {
         let received =
             Received::read(&message).map_err(|error| ParkingError::damaged(error.to_string()))?;
         let Some(routed) = routing.filter(&received, Some(&InputCache::default())) else {
-            return Ok(());
+            return Ok(Vec::new());
         };
+        let subscribers = without(&routed.selected, notified);
+        if subscribers.is_empty() && !notified.is_empty() {
+            return Ok(subscribers);
+        }
         work.telemetry.history.event(&event);
         work.telemetry.filtered(&received, &routed.excluded);
         let source = RoutedEvent {
@@ -321,7 +338,7 @@ impl<'a, D: Deliver, P: Parking> Notifier<'a, D, P> {
             received: &received,
             routed: &routed,
         };
-        for name in &routed.selected {
+        for name in &subscribers {
             let mut entry = source.entry(&event, name, AddReason::Waiting(Duration::ZERO, None));
             let mut key = runtime
                 .backlog
@@ -330,6 +347,6 @@ impl<'a, D: Deliver, P: Parking> Notifier<'a, D, P> {
             self.worker.notify_of(&key);
         }
         work.telemetry.notifications.count(notification.kind.name());
-        Ok(())
+        Ok(subscribers)
     }
 }

@@ -13,7 +13,7 @@ use crate::outcome::{FailedAttempt, Failure};
 use crate::reshape::Reshaper;
 use crate::reshape::input::InputCache;
 use crate::reshape::script::{Script, any_passes};
-use crate::route::{Route, fits};
+use crate::route::{LIST_SEPARATOR, Route, RouteIndex, fits};
 
 const MASK: &str = "***";
 
@@ -39,6 +39,8 @@ pub struct Preview {
     pub routes: Vec<RoutePreview>,
     /// The destinations of the routes that match.
     pub destinations: Vec<DestinationPreview>,
+    /// Whether no route matches, and `unmatched = "skip"` applies.
+    pub is_skipped: bool,
 }
 
 /// The result of one route.
@@ -103,6 +105,8 @@ pub(crate) struct PreviewedDestination {
 /// The routes and destinations of one tenant.
 #[derive(Default)]
 pub struct Previewer {
+    /// Includes the routes that the audience does not see.
+    pub(crate) index: RouteIndex,
     pub(crate) routes: Vec<PreviewedRoute>,
     pub(crate) destinations: HashMap<String, PreviewedDestination>,
 }
@@ -162,6 +166,14 @@ impl Previewer {
                 reason,
             });
         }
+        let Received {
+            tenant,
+            source,
+            kind,
+            ..
+        } = event;
+        preview.is_skipped = self.index.matching(tenant, source, kind).next().is_none()
+            && self.index.skips_unmatched(None, tenant, source, kind);
         Ok(preview)
     }
 }
@@ -174,7 +186,8 @@ impl PreviewedRoute {
             ("source", &route.source, event.source),
             ("type", &route.kind, event.kind),
         ] {
-            if !fits(pattern, value) {
+            if !pattern.split(LIST_SEPARATOR).any(|one| fits(one, value)) {
+                let pattern = pattern.replace(LIST_SEPARATOR, "` or `");
                 return (
                     "skipped",
                     format!("the {name} `{value}` does not match `{pattern}`"),

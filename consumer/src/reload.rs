@@ -14,6 +14,7 @@ use tokio::time::Instant;
 use crate::broker::sqs::QueueSettings;
 use crate::config::reloadable::ReloadableFile;
 use crate::destination::ConfiguredDestination;
+use crate::pending_reload::PendingReload;
 use crate::worker::StandaloneWorker;
 use crate::worker::instance::WorkerInstance;
 
@@ -64,7 +65,13 @@ impl Reloader {
     /// Polls the files and the secrets in AWS for changes, and reloads immediately on SIGHUP.
     pub async fn watch(mut self, mut hangup: Signal) {
         let (mut polled, mut refreshed) = (Instant::now(), Instant::now());
+        let pending = Arc::new(PendingReload::new(&self.file.path));
+        self.worker.follow_file(&pending);
+        let mut stamp = None;
         loop {
+            if self.changed.is_none() {
+                pending.finish(stamp);
+            }
             let [watch, refresh] = self.file.intervals();
             let watch = watch.map(|every| {
                 if self.changed.is_some() {
@@ -78,7 +85,8 @@ impl Reloader {
                     tracing::info!("SIGHUP: reading the configuration");
                     Self::reload
                 }
-                () = after(watch, polled) => {
+                now = pending.next_poll(watch, polled, self.changed.is_some()) => {
+                    stamp = now;
                     polled = Instant::now();
                     Self::poll
                 }

@@ -1,21 +1,30 @@
 //! Selects an event's destinations by matching its tenant, source and type against patterns in which `*` matches any
 //! text.
 
+pub(crate) mod unmatched;
+
 use std::collections::HashMap;
 
 use crate::reshape::script::Script;
+use unmatched::UnmatchedRules;
 
 /// The source of notifications, and the tenant of those that concern no tenant. It is not a valid name for either.
 pub(crate) const SYSTEM: &str = "_hookgate";
+
+/// Separates the patterns of a list in the fields of [`Route`], which are released as strings.
+pub(crate) const LIST_SEPARATOR: char = '\n';
+
+/// The start of the type of each notification.
+pub(crate) const NOTIFICATION_PREFIX: &str = "hookgate.";
 
 /// A routing rule. An event is delivered to the destinations of all routes that match it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Route {
     /// A pattern for the tenant's name.
     pub tenant: String,
-    /// A pattern for the source's name.
+    /// A pattern for the source's name, or several on separate lines.
     pub source: String,
-    /// A pattern for the event type.
+    /// A pattern for the event type, or several on separate lines.
     pub kind: String,
     /// The names of the destinations. Use an empty list to acknowledge and drop matching events.
     pub to: Vec<String>,
@@ -32,22 +41,43 @@ impl Route {
         }
     }
 
+    pub(crate) fn sources(&self) -> impl Iterator<Item = &str> {
+        self.source.split(LIST_SEPARATOR)
+    }
+
+    pub(crate) fn kinds(&self) -> impl Iterator<Item = &str> {
+        self.kind.split(LIST_SEPARATOR)
+    }
+
+    /// Returns the type patterns that are not for notifications.
+    pub(crate) fn provider_kinds(&self) -> impl Iterator<Item = &str> {
+        self.kinds()
+            .filter(|kind| !kind.starts_with(NOTIFICATION_PREFIX))
+    }
+
     /// Returns whether the route can match notifications. A route for all types does not.
     pub(crate) fn names_notifications(&self) -> bool {
-        self.kind.starts_with("hookgate.")
+        self.kinds()
+            .any(|kind| kind.starts_with(NOTIFICATION_PREFIX))
+    }
+
+    pub(crate) fn names_source(&self, source: &str) -> bool {
+        self.sources().any(|pattern| fits(pattern, source))
     }
 
     pub(crate) fn fits_type(&self, source: &str, kind: &str) -> bool {
-        fits(&self.kind, kind) && (source != SYSTEM || self.names_notifications())
+        self.kinds().any(|pattern| {
+            fits(pattern, kind) && (source != SYSTEM || pattern.starts_with(NOTIFICATION_PREFIX))
+        })
     }
 
     /// Returns whether the route can match any event of a source.
     pub(crate) fn fits_source(&self, source: &str) -> bool {
-        fits(&self.source, source) && (source != SYSTEM || self.names_notifications())
+        self.names_source(source) && (source != SYSTEM || self.names_notifications())
     }
 
     pub(crate) fn fits(&self, tenant: &str, source: &str, kind: &str) -> bool {
-        fits(&self.tenant, tenant) && fits(&self.source, source) && self.fits_type(source, kind)
+        fits(&self.tenant, tenant) && self.names_source(source) && self.fits_type(source, kind)
     }
 }
 
@@ -89,6 +119,7 @@ pub(crate) struct RouteIndex {
     /// The filters, by the position of their routes.
     pub filters: HashMap<usize, Script>,
     pub names_notifications: bool,
+    pub unmatched: UnmatchedRules,
     /// The positions of the routes that name one tenant, by tenant.
     by_tenant: HashMap<String, Vec<usize>>,
     /// The positions of the routes whose tenant pattern contains `*`.
@@ -161,9 +192,19 @@ impl RouteIndex {
     ) -> impl Iterator<Item = (&'a Route, Option<&'a Script>)> {
         let routes = self
             .of_tenant(tenant)
-            .filter(move |(_, route)| fits(&route.source, source) && route.fits_type(source, kind));
+            .filter(move |(_, route)| route.names_source(source) && route.fits_type(source, kind));
         routes.map(|(position, route)| (route, self.filters.get(&position)))
     }
+}
+
+/// Returns whether `pattern` can match a type that starts with the plugin's name and a dot.
+pub(crate) fn can_match(pattern: &str, plugin: &str) -> bool {
+    pattern
+        .strip_prefix(plugin)
+        .is_some_and(|rest| rest.starts_with('.'))
+        || pattern
+            .split_once('*')
+            .is_some_and(|(head, _)| plugin.starts_with(head))
 }
 
 /// Returns whether `text` matches `pattern`, in which `*` matches any text, including the empty string.
@@ -208,6 +249,29 @@ mod tests {
             ("a**c", "abc", true),
         ] {
             assert_eq!(fits(pattern, text), expected, "{pattern} {text}");
+        }
+    }
+
+    #[test]
+    fn a_list_matches_like_its_patterns_and_a_star_in_it_matches_no_notification() {
+        let route = Route {
+            source: "shop\n*e".into(),
+            kind: "*.parked\nhookgate.source.*".into(),
+            ..Route::all_to("app")
+        };
+        for (source, kind, expected) in [
+            ("shop", "hmac.parked", true),
+            ("stripe", "stripe.parked", true),
+            ("github", "github.parked", false),
+            ("shop", "hmac.paid", false),
+            (SYSTEM, "hookgate.source.rejecting", true),
+            (SYSTEM, "hookgate.key.parked", false),
+        ] {
+            assert_eq!(
+                route.fits("acme", source, kind),
+                expected,
+                "{source} {kind}"
+            );
         }
     }
 

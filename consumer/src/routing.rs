@@ -276,6 +276,21 @@ impl<D: Deliver> Routing<D> {
         route::select(self.matching(tenant, source, kind).map(|(route, _)| route))
     }
 
+    pub fn has_route(&self, tenant: &str, source: &str, kind: &str) -> bool {
+        self.matching(tenant, source, kind).next().is_some()
+    }
+
+    /// Returns whether no route matches an event, and `unmatched = "skip"` applies to it.
+    pub fn skips(&self, tenant: &str, source: &str, kind: &str) -> bool {
+        !self.has_route(tenant, source, kind)
+            && self.routes.skips_unmatched(
+                self.tenant(tenant).map(|own| &*own.routes),
+                tenant,
+                source,
+                kind,
+            )
+    }
+
     fn matching<'a>(
         &'a self,
         tenant: &str,

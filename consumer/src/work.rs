@@ -22,6 +22,7 @@ mod sequence;
 pub(crate) mod tenants;
 #[cfg(test)]
 pub(crate) mod testing;
+mod unmatched;
 pub(crate) mod unrouted;
 
 use std::borrow::Cow;
@@ -42,6 +43,7 @@ use crate::event::Event;
 use crate::limits::Limits;
 use crate::parking::kept::KeepError;
 use crate::parking::{FailureRecord, ParkedEvent, Parking, ParkingError};
+use crate::pending_reload::PendingReload;
 use crate::route::{Route, RouteIndex};
 use crate::routing::Routing;
 use crate::telemetry::Telemetry;
@@ -107,6 +109,8 @@ pub(crate) struct Processor<D, P> {
     pub reloaded: Notify,
     /// Set if the management API defines tenants.
     pub refresh: OnceLock<TenantRefresh>,
+    /// Set if the configuration is reloaded.
+    pub pending_reload: OnceLock<Arc<PendingReload>>,
     pub parking: Arc<P>,
     /// `None` if the parking store has no backlog.
     pub backlog: Option<Arc<BacklogRuntime>>,
@@ -130,6 +134,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
             routing: ArcSwap::from_pointee(routing),
             reloaded: Notify::new(),
             refresh: OnceLock::new(),
+            pending_reload: OnceLock::new(),
             backlog: BacklogRuntime::of(&*work.parking, limits),
             parking: work.parking,
             large: None,

@@ -26,6 +26,9 @@ services:
         [store]
         path = "/var/lib/hookgate"
 
+        [worker]
+        unmatched = "skip"
+
         [parking]
         path = "/var/lib/hookgate/parking"
 

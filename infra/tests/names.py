@@ -190,7 +190,7 @@ worker_keys = {
     "destinations": keys_of("Destination", shapes) | {"secret_url"},
     # `sslrootcert` is the module's own key: it names the secret that the database's URL refers to.
     "databases": keys_of("Database", shapes) | {"sslrootcert"},
-    "routes": keys_of("Route", shapes),
+    "routes": keys_of("Route", shapes) | {"sources", "types"},
 }
 same("modules/worker: sections", set(re.findall(r'"(\w+)"', re.search(r"order = \[(.*?)\]", text("infra/modules/worker/configuration.tf")).group(1))), keys_of("File", shapes), shapes)
 worker_variables = text("infra/modules/worker/variables.tf")

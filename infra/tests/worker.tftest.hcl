@@ -596,6 +596,25 @@ run "a_destination_that_no_route_leads_to_is_refused" {
   expect_failures = [var.routes]
 }
 
+run "lists_and_unmatched_are_written" {
+  command = apply
+
+  module {
+    source = "./modules/worker"
+  }
+
+  variables {
+    destinations = {}
+    queue        = { unmatched = "skip" }
+    routes       = [{ sources = ["a", "b"], types = ["github.push"], to = [] }]
+  }
+
+  assert {
+    condition     = strcontains(output.toml, "unmatched = \"skip\"\n") && endswith(output.toml, "source = [\"a\",\"b\"]\nto = []\ntype = [\"github.push\"]\n")
+    error_message = output.toml
+  }
+}
+
 run "no_routes_at_all_are_refused" {
   command = plan
 

@@ -104,6 +104,25 @@ scenario('a route change that leaves events waiting shows a warning', {}, async 
   await sees(/will be parked: .* for `globex\/app`/);
 });
 
+scenario('a route takes several types, and its form decides what becomes of the others', {}, async ({ sample, page, signInAs, open, sees, fill, press }) => {
+  const settings = async (path) => (await sample.api('GET', `tenants/acme/${path}`)).settings;
+  await sample.addTenant('acme');
+  await signInAs();
+  await open('/tenants/acme/routes/all/edit');
+  await fill('Event type', 'hmac.paid, hmac.sent');
+  await press('Save');
+  await sees('has routes for only some event types');
+  await open('/tenants/acme/routes');
+  await sees('has routes for only some event types');
+
+  await open('/tenants/acme/routes/all/edit');
+  await page.getByLabel('Unmatched types').selectOption('skip');
+  await press('Save');
+  await sees('it is skipped');
+  assert.deepEqual(await settings('routes/all'), { type: ['hmac.paid', 'hmac.sent'], to: ['app'] });
+  assert.deepEqual(await settings('routing'), { unmatched: 'skip' });
+});
+
 scenario('a filter, a template and a subscription are set, and an event is previewed', {}, async ({ sample, page, signInAs, open, sees, finds, follow, fill, press }) => {
   // Unless the plugin cache has the template engine, the preview compiles it, which takes minutes on a busy machine.
   page.setDefaultTimeout(300_000);

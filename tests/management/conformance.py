@@ -62,6 +62,7 @@ ACCEPTED_BODIES: dict[str, dict[str, Any]] = {
     SOURCE: {"plugin": NAME, "secrets": {"secret": ["the secret of the GitHub webhook"]}},
     SOURCE + "/secrets/{secret}": {"value": "the next secret of the webhook", "overlap": "1h"},
     TENANT + "/limits": {},
+    TENANT + "/routing": {},
     TENANT + "/portal-links": {},
     TENANT + "/parked": {"action": "retry", "filter": {}},
     REPLAYS: {"filter": {}},

@@ -6,8 +6,10 @@ use hookgate_config::problem::{KeyPath, Problem, nearest_of_few};
 use hookgate_net::forward::RequestMode;
 
 use super::file::File;
-use super::routes::impossible_name;
-use crate::route::{FilteredRoute, Route, RouteIndex, fits};
+use super::pattern_lint::{impossible_name, impossible_type, never_matches};
+use super::routes;
+use crate::route::unmatched::Unmatched;
+use crate::route::{FilteredRoute, Route, RouteIndex, SYSTEM, can_match, fits};
 
 /// The properties of a source that routes depend on.
 pub struct RoutedSource<'a> {
@@ -23,43 +25,46 @@ pub struct RoutedSource<'a> {
     pub at: KeyPath,
 }
 
-/// Warns of sources without a route, routes without a source, and destinations that will miss a signature.
+/// The sources whose tenant and name a route matches.
+#[derive(Clone, Default)]
+struct MatchedSources<'a> {
+    names: BTreeSet<&'a str>,
+    plugins: BTreeSet<&'a str>,
+}
+
+/// Warns of sources whose events would be parked, routes without a source, and destinations that will miss a signature.
 pub(super) fn check(
     file: &File,
-    routes: Vec<(KeyPath, FilteredRoute)>,
+    routes: &[(KeyPath, FilteredRoute)],
     sources: &[RoutedSource<'_>],
 ) -> Vec<Problem> {
-    let (places, routes): (Vec<_>, Vec<_>) = routes
-        .into_iter()
-        .map(|(at, (route, _))| (at, route))
-        .unzip();
-    let (index, mut problems) = (RouteIndex::new(routes.clone()), Vec::new());
+    let index = routes::index(file, routes);
+    let mut problems = Vec::new();
     let originals = file
         .all_destinations()
         .filter(|to| to.written.request == Some(RequestMode::Original));
     let originals: HashSet<_> = originals.map(|to| to.name).collect();
-    // For each route, the plugins of the sources whose tenant and name it matches.
-    let mut plugins = vec![BTreeSet::new(); routes.len()];
+    let mut matched = vec![MatchedSources::default(); routes.len()];
     for source in sources {
-        let (mut is_routed, mut original) = (false, None);
-        for (position, route) in index
-            .of_tenant(source.tenant)
-            .filter(|(_, route)| fits(&route.source, source.name))
-        {
-            plugins[position].insert(source.plugin);
-            if can_match(&route.kind, source.plugin) {
+        let mut is_routed = false;
+        let mut original = None;
+        for (position, route) in routes_of(&index, source) {
+            matched[position].names.insert(source.name);
+            matched[position].plugins.insert(source.plugin);
+            if route.kinds().any(|kind| can_match(kind, source.plugin)) {
                 is_routed = true;
                 original = original.or(route.to.iter().find(|name| originals.contains(*name)));
             }
         }
         if !is_routed {
-            let what = format!(
-                "no route matches this source, so its events will be parked\n\
-                 hint: add [[tenants.{}.routes]] with `to = [\"NAME\"]`, or with `to = []` to drop them",
-                source.tenant
-            );
-            problems.push(Problem::warning(source.at.clone(), what));
+            let what = "no route matches this source, so its events will be parked";
+            problems.push(Problem::warning(source.at.clone(), what).hint(if file.is_api_tenant {
+                "add a route that delivers or drops them".into()
+            } else {
+                format!("add [[tenants.{}.routes]] with `to = [\"NAME\"]`, or with `to = []` to drop them", source.tenant)
+            }));
         }
+        problems.extend(partly_routed(&index, source, file.is_api_tenant));
         if let Some(name) = original.filter(|_| !source.keeps_signature) {
             let what = format!(
                 "the destination `{name}` has `request = \"original\"`, but this source's requests reach it without \
@@ -69,69 +74,115 @@ pub(super) fn check(
         }
     }
     let tenants: BTreeSet<_> = sources.iter().map(|source| source.tenant).collect();
-    for ((at, route), plugins) in places.iter().zip(&routes).zip(&plugins) {
-        problems.extend(unmatched(at, route, plugins, &tenants));
+    if !tenants.is_empty() {
+        for ((at, (route, _)), matched) in routes.iter().zip(&matched) {
+            problems.extend(unused_patterns(at, route, matched, &tenants));
+        }
     }
     problems
 }
 
-/// Returns whether `pattern` can match a type that starts with the plugin's name and a dot.
-fn can_match(pattern: &str, plugin: &str) -> bool {
-    let prefix = format!("{plugin}.");
-    match pattern.split_once('*') {
-        Some((head, _)) => head.starts_with(&prefix) || prefix.starts_with(head),
-        None => pattern.starts_with(&prefix),
-    }
+fn routes_of<'a>(
+    index: &'a RouteIndex,
+    source: &RoutedSource<'_>,
+) -> impl Iterator<Item = (usize, &'a Route)> {
+    index
+        .of_tenant(source.tenant)
+        .filter(|(_, route)| route.names_source(source.name))
 }
 
-/// Returns a warning if a route matches no event of any source.
-fn unmatched(
-    at: &KeyPath,
-    route: &Route,
-    plugins: &BTreeSet<&str>,
-    tenants: &BTreeSet<&str>,
+/// Returns a warning if a source has routes for only some types, and the others would park their keys.
+pub(super) fn partly_routed(
+    index: &RouteIndex,
+    source: &RoutedSource<'_>,
+    is_for_api: bool,
 ) -> Option<Problem> {
-    let is_reported = [&route.tenant, &route.source]
-        .iter()
-        .any(|pattern| impossible_name(pattern).is_some());
-    if is_reported
-        || route.names_notifications()
-        || tenants.is_empty()
-        || plugins.iter().any(|plugin| can_match(&route.kind, plugin))
+    let RoutedSource {
+        tenant,
+        name,
+        plugin,
+        ..
+    } = source;
+    let kinds = || routes_of(index, source).flat_map(|(_, route)| route.provider_kinds());
+    // Only a `*` of a pattern can match this `*`.
+    let every_type = format!("{plugin}.*");
+    if !kinds().any(|kind| can_match(kind, plugin))
+        || kinds().any(|kind| fits(kind, &every_type))
+        || index.skips_unmatched(None, tenant, name, plugin)
     {
         return None;
     }
-    let has_tenant = match route.tenant.contains('*') {
-        true => tenants.iter().any(|tenant| fits(&route.tenant, tenant)),
-        false => tenants.contains(route.tenant.as_str()),
+    let what = format!(
+        "the source `{name}` has routes for only some event types, so an event of any other type will park its key and \
+         block the later ones"
+    );
+    let hint = match index.unmatched_for(None, tenant) {
+        Unmatched::Skip => "add a route of the tenant for this source: global routes skip nothing for a tenant that has destinations".into(),
+        Unmatched::Park if is_for_api => "set `unmatched` to `skip` in the tenant's routing settings or in a route's form, or add a route for all types".into(),
+        Unmatched::Park => format!("set `unmatched = \"skip\"` in [worker] or in [tenants.{tenant}], or add a route without `type`"),
     };
-    let (key, reason, hint) = match plugins.first() {
-        Some(plugin) => (
-            "type",
-            "no source has such a type",
-            format!("a type starts with the plugin's name, as in \"{plugin}.*\""),
-        ),
-        None if has_tenant => (
-            "source",
-            "there is no such source",
-            "use the name in [tenants.TENANT.sources.SOURCE]".into(),
-        ),
-        None => (
-            "tenant",
-            "no such tenant has a source",
-            nearest_of_few(
-                &route.tenant,
-                "tenants with sources",
-                tenants.iter().copied(),
-            ),
-        ),
-    };
-    // A tenant's route has no key `tenant`.
-    let is_owned = at.keys().first().is_some_and(|table| table == "tenants");
-    let at = if is_owned && key == "tenant" {
-        at.clone()
+    Some(Problem::warning(source.at.clone(), what).hint(hint))
+}
+
+/// Warns of each pattern that matches no event of any source, unless [`super::pattern_lint`] does.
+fn unused_patterns(
+    at: &KeyPath,
+    route: &Route,
+    matched: &MatchedSources<'_>,
+    tenants: &BTreeSet<&str>,
+) -> Vec<Problem> {
+    if impossible_name(&route.tenant).is_some() || route.provider_kinds().next().is_none() {
+        return Vec::new();
+    }
+    let has_tenant = if route.tenant.contains('*') {
+        tenants.iter().any(|tenant| fits(&route.tenant, tenant))
     } else {
-        at.then(key)
+        tenants.contains(route.tenant.as_str())
     };
-    Some(Problem::warning(at, format!("this route can never match, because {reason}")).hint(hint))
+    if !has_tenant {
+        // A tenant's route has no key `tenant`.
+        let at = if routes::is_owned(at) {
+            at.clone()
+        } else {
+            at.then("tenant")
+        };
+        let what = "this route can never match, because no such tenant has a source";
+        let hint = nearest_of_few(
+            &route.tenant,
+            "tenants with sources",
+            tenants.iter().copied(),
+        );
+        return vec![Problem::warning(at, what).hint(hint)];
+    }
+    let mut problems = Vec::new();
+    for pattern in route.sources() {
+        let is_used = matched.names.iter().any(|name| fits(pattern, name))
+            || (route.names_notifications() && fits(pattern, SYSTEM));
+        if !is_used && impossible_name(pattern).is_none() {
+            let what = never_matches(&route.source, pattern, "there is no such source");
+            problems.push(
+                Problem::warning(at.then("source"), what)
+                    .hint("use the source's name, which is the last part of its URL"),
+            );
+        }
+    }
+    for pattern in route
+        .provider_kinds()
+        .filter(|pattern| impossible_type(pattern).is_none())
+    {
+        if let Some(hint) = matched.type_hint(pattern) {
+            let what = never_matches(&route.kind, pattern, "no source has such a type");
+            problems.push(Problem::warning(at.then("type"), what).hint(hint));
+        }
+    }
+    problems
+}
+
+impl MatchedSources<'_> {
+    /// Returns a hint if there are sources, and `pattern` matches none of their types.
+    fn type_hint(&self, pattern: &str) -> Option<String> {
+        let first = self.plugins.first()?;
+        let is_used = self.plugins.iter().any(|plugin| can_match(pattern, plugin));
+        (!is_used).then(|| format!("a type starts with the plugin's name, as in \"{first}.*\""))
+    }
 }

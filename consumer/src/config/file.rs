@@ -6,6 +6,7 @@ mod credentials;
 mod destination;
 mod history;
 mod kafka;
+mod patterns;
 mod payloads;
 mod rate;
 mod reshape;
@@ -27,6 +28,7 @@ use serde::{Deserialize, Deserializer};
 use crate::backoff::Backoff;
 use crate::engine::Limits;
 use crate::postgres::{DatabaseSettings, processed};
+use crate::route::unmatched::Unmatched;
 use crate::worker::PARKING;
 
 pub(super) use credentials::{BasicAuth, OAuth2, pem_reference};
@@ -34,6 +36,7 @@ pub use destination::Destination;
 pub(super) use destination::{Merge, StatusEntry};
 pub use history::History;
 pub(super) use kafka::KafkaTable;
+pub use patterns::Patterns;
 pub use payloads::Payloads;
 pub(super) use reshape::{RefetchTable, TemplateTable, TransformOptions};
 
@@ -232,12 +235,20 @@ pub struct Tenant {
     /// The tenant's routes, with the keys of `[[routes]]` except `tenant`. They match only this tenant's events. A name
     /// in `to` means the tenant's destination of that name, or else the global one. Default: none.
     pub routes: Vec<Route>,
+    /// `"skip"` or `"park"`, for this tenant's events. Default: `worker.unmatched`.
+    pub unmatched: Option<Unmatched>,
 }
 
-/// The worker, which takes events from the queue and delivers them. Changes take effect at the next start.
+/// The worker, which takes events from the queue and delivers them. Changes take effect at the next start, except for `unmatched`.
 #[derive(Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct WorkerTable {
+    /// The handling of an event whose source has a route, but whose type has none. `"skip"` records it as `filtered`, and
+    /// `"park"` parks its key. Routes for notifications or for another provider's types do not count, nor do global routes
+    /// for a tenant that has destinations. An event that was routed to a destination is never skipped. Before it skips, the
+    /// worker applies changes to a watched local file and to the tenant in the control store. While that store is
+    /// unreachable, the event's key waits. Default `"park"`.
+    pub unmatched: Unmatched,
     /// The visibility timeout of received messages, from 3 seconds to 12 hours. While an event is in flight, the worker
     /// renews the timeout each time a third of it has passed. After a crash, the events that were in flight wait
     /// this long. Default `"1m"`.
@@ -266,6 +277,7 @@ impl Default for WorkerTable {
     fn default() -> Self {
         let queue = Queue::default();
         Self {
+            unmatched: queue.unmatched,
             visibility: queue.visibility,
             max_in_flight: queue.max_in_flight,
             max_bytes: queue.max_bytes,
@@ -322,6 +334,8 @@ pub(super) struct Queue {
     /// As `worker.drain`. Default `"25s"`.
     #[serde(deserialize_with = "time")]
     pub drain: Duration,
+    /// As `worker.unmatched`. Default `"park"`.
+    pub unmatched: Unmatched,
     /// Further queues, by name. Default: none.
     pub separate: BTreeMap<String, SeparateQueue>,
 }
@@ -341,6 +355,7 @@ impl Default for Queue {
     fn default() -> Self {
         let limits = Limits::default();
         Self {
+            unmatched: Unmatched::default(),
             separate: BTreeMap::new(),
             url: None,
             dead_letters: None,
@@ -471,12 +486,12 @@ impl Retry {
 pub struct Route {
     /// A pattern for the tenant's name. Default `"*"`.
     pub tenant: Option<String>,
-    /// A pattern for the source's name. Default `"*"`.
-    pub source: Option<String>,
-    /// A pattern for the event type, such as `"github.push"` or `"stripe.*"`. Only a pattern that starts with
+    /// A pattern for the source's name, or a list of patterns. Default `"*"`.
+    pub source: Option<Patterns>,
+    /// A pattern for the event type, such as `"github.push"` or `"stripe.*"`, or a list. Only a pattern that starts with
     /// `hookgate.` matches [notifications](../guides/failures.md#notifications). Default `"*"`.
     #[serde(rename = "type")]
-    pub kind: Option<String>,
+    pub kind: Option<Patterns>,
     /// A [filter](../guides/filters.md) that must be true for an event, such as `"body.ref == 'refs/heads/main'"`. Default:
     /// none.
     pub when: Option<String>,

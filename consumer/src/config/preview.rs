@@ -20,10 +20,7 @@ impl WorkerSections {
             of_api.as_ref().unwrap_or(&self.file),
             &mut self.loader(SecretSource::Preview),
         );
-        let mut lists = vec![];
-        if audience != Audience::Tenant {
-            lists.push((false, routes::global(&self.file, loader), &self.file.routes));
-        }
+        let mut lists = vec![(false, routes::global(&self.file, loader), &self.file.routes)];
         if let Some(of) = own.tenants.get(tenant) {
             lists.push((
                 true,
@@ -31,7 +28,16 @@ impl WorkerSections {
                 &of.routes,
             ));
         }
-        let mut previewer = Previewer::default();
+        let all: Vec<_> = lists
+            .iter()
+            .flat_map(|(_, routes, _)| routes)
+            .cloned()
+            .collect();
+        let mut previewer = Previewer {
+            index: routes::index(own, &all),
+            ..Previewer::default()
+        };
+        lists.retain(|(is_owned, ..)| *is_owned || audience != Audience::Tenant);
         for (is_owned, routes, written) in lists {
             for (index, ((_, (route, filter)), written)) in
                 routes.into_iter().zip(written).enumerate()

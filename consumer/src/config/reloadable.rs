@@ -23,7 +23,7 @@ const SECRET_REFRESH: Duration = Duration::from_mins(1);
 
 /// A configuration file, and the state of its last load.
 pub(crate) struct ReloadableFile {
-    path: PathBuf,
+    pub path: PathBuf,
     /// The files as they were just before the last load, whether it succeeded or not.
     files: WatchedFiles,
     secrets: SecretCache,

@@ -5,10 +5,8 @@
 use std::collections::BTreeSet;
 
 use super::file::Tenant;
-use super::loader::SecretSource;
-use super::routes;
 use super::sections::WorkerSections;
-use crate::route::{Route, fits};
+use crate::route::{LIST_SEPARATOR, Route, fits};
 
 impl WorkerSections {
     /// Returns the full names of the destinations at which a change to a tenant of the management API may park waiting
@@ -26,23 +24,11 @@ impl WorkerSections {
     }
 
     /// Returns a tenant's routes, and the global routes that match the tenant.
-    fn routes_for(&self, tenant: &str, mut settings: Tenant) -> Vec<Route> {
-        // Filters do not affect the result, and are expensive to compile.
-        for route in &mut settings.routes {
-            route.when = None;
-        }
-        let own = self.tenant_file(tenant, settings);
-        let mut loader = self.loader(SecretSource::Skip);
-        let mut all = routes::global(&self.file, &mut loader);
-        all.extend(routes::of_tenant(
-            &own,
-            Some(&self.file),
-            tenant,
-            &mut loader,
-        ));
-        all.into_iter()
-            .map(|(_, (route, _))| route)
-            .filter(|route| fits(&route.tenant, tenant))
+    fn routes_for(&self, tenant: &str, settings: Tenant) -> Vec<Route> {
+        let index = self.unfiltered_routes(tenant, settings);
+        index
+            .of_tenant(tenant)
+            .map(|(_, route)| route.clone())
             .collect()
     }
 }
@@ -56,7 +42,7 @@ fn losing_routes(before: &[Route], after: &[Route]) -> BTreeSet<String> {
         for name in &old.to {
             if !after
                 .iter()
-                .any(|new| new.to.contains(name) && covers(&new.source, &old.source))
+                .any(|new| new.to.contains(name) && list_covers(&new.source, &old.source))
             {
                 names.insert(name.clone());
             }
@@ -69,27 +55,39 @@ fn losing_routes(before: &[Route], after: &[Route]) -> BTreeSet<String> {
 fn is_replaced(old: &Route, before: &[Route], after: &[Route]) -> bool {
     let previous: BTreeSet<&String> = before
         .iter()
-        .filter(|other| compare(other, old, overlaps))
+        .filter(|other| compare(other, old, lists_overlap))
         .flat_map(|other| &other.to)
         .collect();
     after
         .iter()
-        .filter(|new| compare(new, old, covers))
+        .filter(|new| new.names_notifications() || !old.names_notifications())
+        .filter(|new| compare(new, old, list_covers))
         .flat_map(|new| &new.to)
         .any(|name| !previous.contains(name))
 }
 
 /// Returns whether a relation holds between the sources of two routes, and between their types.
 fn compare(first: &Route, second: &Route, relation: fn(&str, &str) -> bool) -> bool {
-    first.names_notifications() == second.names_notifications()
+    let both = |has: fn(&Route) -> bool| has(first) && has(second);
+    (both(Route::names_notifications) || both(|route| route.provider_kinds().next().is_some()))
         && relation(&first.source, &second.source)
         && relation(&first.kind, &second.kind)
 }
 
-/// Returns whether the pattern `outer` matches every text that the pattern `inner` matches.
-fn covers(outer: &str, inner: &str) -> bool {
+/// Returns whether the patterns `outer` match every text that the patterns `inner` match.
+fn list_covers(outer: &str, inner: &str) -> bool {
     // Only a `*` of `outer` can match a `*` of `inner`.
-    fits(outer, inner)
+    inner
+        .split(LIST_SEPARATOR)
+        .all(|inner| outer.split(LIST_SEPARATOR).any(|outer| fits(outer, inner)))
+}
+
+fn lists_overlap(first: &str, second: &str) -> bool {
+    first.split(LIST_SEPARATOR).any(|first| {
+        second
+            .split(LIST_SEPARATOR)
+            .any(|second| overlaps(first, second))
+    })
 }
 
 /// Returns whether some text matches both patterns.
@@ -118,7 +116,7 @@ mod tests {
             let mut words = line.split_whitespace().map(str::to_owned);
             Route {
                 tenant: "acme".into(),
-                source: words.next().unwrap(),
+                source: words.next().unwrap().replace('|', "\n"),
                 kind: words.next().unwrap(),
                 to: words.collect(),
             }
@@ -137,6 +135,8 @@ mod tests {
             ("* * a", "* paid a", ""),
             ("shop * a, * paid a", "* paid a", ""),
             ("shop * a, git * a", "git * a", "a"),
+            ("shop|git * a", "git * a", "a"),
+            ("shop|git * a", "git|s* * a", ""),
             ("* * a", "* * b", ""),
             ("* * a", "* paid b", "a"),
             ("* * a, * paid b", "* * b, * paid b", "a"),

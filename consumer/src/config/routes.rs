@@ -1,4 +1,4 @@
-//! Reads the global routes and the routes of tenants, and warns of routes that cannot match any event.
+//! Reads the global routes and the routes of tenants.
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -6,13 +6,13 @@ use hookgate_config::problem::{KeyPath, nearest_of_few};
 use hookgate_message::Name;
 use hookgate_template::Format;
 
-use super::file::{Destination, File, Route as Written, table_of};
+use super::file::{Destination, File, Patterns, Route as Written, table_of};
 use super::loader::Loader;
-use super::reshape;
-use crate::notify::notification::NotificationKind;
+use super::{pattern_lint, reshape};
 use crate::outcome::ReshapeStep;
 use crate::reshape::script::Script;
-use crate::route::{FilteredRoute, Route, RouteIndex, SYSTEM, fits};
+use crate::route::unmatched::{TenantRule, UnmatchedRules};
+use crate::route::{FilteredRoute, Route, RouteIndex};
 
 /// The maximum length of the name of a tenant's destination.
 const MAX_NAME: usize = 63;
@@ -77,7 +77,7 @@ fn read_list(
     let routes = list.iter().enumerate().filter_map(|(index, written)| {
         let at = table_of(owner).then("routes").element(index);
         let route = route(scope, (owner, written), &at, loader)?;
-        warn_of_missed_notifications(&route, &at, loader);
+        pattern_lint::check(&route, owner.is_some(), &at, loader);
         let filter = written
             .when
             .as_ref()
@@ -87,8 +87,27 @@ fn read_list(
     routes.collect()
 }
 
-pub(super) fn index(routes: &[(KeyPath, FilteredRoute)]) -> RouteIndex {
-    RouteIndex::with_filters(routes.iter().map(|(_, route)| route.clone()))
+/// Indexes routes that begin with the global ones. `file` has their tenants.
+pub(super) fn index(file: &File, routes: &[(KeyPath, FilteredRoute)]) -> RouteIndex {
+    let tenants = file.tenants.iter().map(|(name, tenant)| {
+        let rule = TenantRule {
+            unmatched: tenant.unmatched,
+            has_destinations: !tenant.destinations.is_empty(),
+        };
+        (name.clone(), rule)
+    });
+    let mut index = RouteIndex::with_filters(routes.iter().map(|(_, route)| route.clone()));
+    index.unmatched = UnmatchedRules {
+        default: file.queue.unmatched,
+        tenants: tenants.collect(),
+        global_routes: routes.partition_point(|(at, _)| !is_owned(at)),
+    };
+    index
+}
+
+/// Returns whether the route at this place belongs to a tenant.
+pub(super) fn is_owned(at: &KeyPath) -> bool {
+    at.keys().first().is_some_and(|table| table == "tenants")
 }
 
 fn filter(
@@ -124,26 +143,6 @@ fn filter(
         loader,
     )
     .unwrap_or_else(Script::invalid_filter)
-}
-
-fn warn_of_missed_notifications(route: &Route, at: &KeyPath, loader: &mut Loader<'_>) {
-    if !route.names_notifications() {
-        return;
-    }
-    if !NotificationKind::TYPES
-        .iter()
-        .any(|kind| fits(&route.kind, kind))
-    {
-        loader.warn(
-            at.then("type"),
-            format!(
-                "no notification has such a type\nhint: the types are {}",
-                NotificationKind::TYPES.join(", ")
-            ),
-        );
-    } else if !fits(&route.source, SYSTEM) {
-        loader.warn(at.then("source"), "this route matches no notification\nhint: remove this key, and compare `body.source` in `when`");
-    }
 }
 
 fn read_all(scope: RouteScope<'_>, loader: &mut Loader<'_>) -> Vec<(KeyPath, FilteredRoute)> {
@@ -217,12 +216,15 @@ fn route(
     }
     let missing = "this key is required\nhint: list the destinations, or write `to = []` to drop matching events";
     let names = loader.take(&at.then("to"), written.to.as_ref().ok_or(missing))?;
-    let [tenant, source, kind] = [
-        owner.or(written.tenant.as_deref()),
-        written.source.as_deref(),
-        written.kind.as_deref(),
-    ]
-    .map(|pattern| pattern.unwrap_or("*").to_owned());
+    let tenant = owner
+        .or(written.tenant.as_deref())
+        .unwrap_or("*")
+        .to_owned();
+    let [source, kind] = [&written.source, &written.kind].map(|patterns| {
+        patterns
+            .as_ref()
+            .map_or_else(|| "*".into(), Patterns::joined)
+    });
     let mut to = Vec::new();
     for name in names {
         // A stored route outlives the global destination that it names. Its events must then be parked, and not dropped.
@@ -232,11 +234,6 @@ fn route(
                 .take(&at.then("to"), resolve(scope, owner, &tenant, name))
                 .or(missing),
         );
-    }
-    for (key, pattern) in [("tenant", &written.tenant), ("source", &written.source)] {
-        if let Some(hint) = pattern.as_deref().and_then(impossible_name) {
-            loader.warn(at.then(key), format!("this route can never match, because no {key} can have such a name\nhint: {hint}"));
-        }
     }
     Some(Route {
         tenant,
@@ -290,27 +287,4 @@ fn resolve(
             Err(format!("there is no destination `{shown}`\nhint: {hint}"))
         }
     }
-}
-
-/// Returns a hint if no tenant or source can have a name that matches `pattern`.
-pub(super) fn impossible_name(pattern: &str) -> Option<String> {
-    let is_possible = |pattern: &str| {
-        let is_allowed =
-            |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-' || c == '*';
-        !pattern.is_empty() && pattern.chars().all(is_allowed)
-    };
-    if is_possible(pattern) || pattern == SYSTEM {
-        return None;
-    }
-    let cleaned = pattern.trim().trim_matches('/').to_ascii_lowercase();
-    Some(match cleaned.split_once('/') {
-        None if is_possible(&cleaned) => format!("write \"{cleaned}\""),
-        Some((tenant, source)) if is_possible(tenant) && is_possible(source) => {
-            format!(
-                "the tenant \"{tenant}\" and the source \"{source}\" have separate keys, `tenant` and `source`"
-            )
-        }
-        _ => "names have only lower-case letters, digits and hyphens, and `*` is the only wildcard"
-            .into(),
-    })
 }

@@ -25,6 +25,7 @@ use super::{
 };
 use crate::bounds;
 use crate::parking::any::ParkingSettings;
+use crate::route::unmatched::Unmatched;
 use crate::routing::Routing;
 use crate::worker::plan::WorkerPlan;
 
@@ -81,6 +82,7 @@ impl WorkerSections {
                 max_in_flight: worker.max_in_flight,
                 max_bytes: worker.max_bytes,
                 drain: worker.drain,
+                unmatched: worker.unmatched,
                 dead_letters: worker.dead_letters,
                 ..Queue::default()
             },
@@ -112,6 +114,11 @@ impl WorkerSections {
     /// Returns whether the file itself has any destination or route.
     pub fn has_routing(&self) -> bool {
         self.file.has_routing()
+    }
+
+    /// Returns `worker.unmatched`.
+    pub fn unmatched(&self) -> Unmatched {
+        self.file.queue.unmatched
     }
 
     /// Returns the URL in `worker.dead_letters`.
@@ -149,7 +156,7 @@ impl WorkerSections {
         let is_valid = loader.first_error.is_none();
         let mut problems = loader.into_problems();
         if is_valid && self.delivers() {
-            let mut found = coverage::check(&self.file, routes, sources);
+            let mut found = coverage::check(&self.file, &routes, sources);
             // A global route may be meant for the tenants of the management API.
             found.retain(|problem| {
                 self.file.api.is_none()
@@ -184,7 +191,7 @@ impl WorkerSections {
         let parking = parking(file, loader).filter(|_| loader.first_error.is_none());
         let limits = limits(&file.queue, &KeyPath::new(&["worker"]), loader);
         let (destinations, declarations) = destinations::read(file, loader);
-        let routes = routes::index(&routes::read(file, loader));
+        let routes = routes::index(file, &routes::read(file, loader));
         let mut routing = Routing::new(
             destinations,
             declarations,

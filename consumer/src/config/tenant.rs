@@ -4,7 +4,7 @@ use hookgate_config::problem::Problem;
 use hookgate_config::secret::Environment;
 
 use super::coverage::{self, RoutedSource};
-use super::file::{File, Retry, Tenant};
+use super::file::{File, Queue, Retry, Tenant};
 use super::loader::SecretSource;
 use super::sections::WorkerSections;
 use super::{destinations, routes};
@@ -21,6 +21,10 @@ pub struct TenantPlan {
 impl WorkerSections {
     pub(super) fn tenant_file(&self, name: &str, tenant: Tenant) -> File {
         File {
+            queue: Queue {
+                unmatched: self.unmatched(),
+                ..Queue::default()
+            },
             retry: Retry { ..self.file.retry },
             tenants: [(name.to_owned(), tenant)].into(),
             programs: self.file.programs.clone(),
@@ -28,6 +32,32 @@ impl WorkerSections {
             gateway_queues: self.file.gateway_queues.clone(),
             ..File::default()
         }
+    }
+
+    /// Returns the global routes and those of a tenant, without the tenant's filters, which are expensive to compile.
+    pub(super) fn unfiltered_routes(&self, name: &str, mut tenant: Tenant) -> RouteIndex {
+        for route in &mut tenant.routes {
+            route.when = None;
+        }
+        let own = self.tenant_file(name, tenant);
+        let mut loader = self.loader(SecretSource::Skip);
+        let mut all = routes::global(&self.file, &mut loader);
+        all.extend(routes::of_tenant(&own, Some(&self.file), name, &mut loader));
+        routes::index(&own, &all)
+    }
+
+    /// Warns of each of a tenant's sources at which an event of an unrouted type would park its key. This method blocks.
+    pub fn partly_routed(
+        &self,
+        name: &str,
+        tenant: Tenant,
+        sources: &[RoutedSource<'_>],
+    ) -> Vec<Problem> {
+        let index = self.unfiltered_routes(name, tenant);
+        sources
+            .iter()
+            .filter_map(|source| coverage::partly_routed(&index, source, true))
+            .collect()
     }
 
     /// Builds a tenant that is not in the file. It uses the file's retry policy, and its routes may name global
@@ -46,11 +76,11 @@ impl WorkerSections {
         if !sources.is_empty() && self.delivers() {
             let mut all = routes::global(&self.file, &mut self.loader(SecretSource::Skip));
             all.extend(routes.iter().cloned());
-            problems.extend(coverage::check(&own, all, sources));
+            problems.extend(coverage::check(&own, &all, sources));
         }
         let plan = TenantPlan {
             destinations: activate(destinations, declarations),
-            routes: routes::index(&routes),
+            routes: routes::index(&own, &routes),
         };
         (plan, problems)
     }

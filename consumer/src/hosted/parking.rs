@@ -152,7 +152,8 @@ impl ParkingHandle {
     }
 
     /// Runs a command on one page of a tenant's keys. The command's `source` is a pattern for the name alone. With
-    /// `destinations`, the command sees only the events that are parked for one of them.
+    /// `destinations`, the command sees only the events that are parked for one of them. The empty name stands for events
+    /// without a route.
     pub async fn run_for_tenant(
         &self,
         command: Command,

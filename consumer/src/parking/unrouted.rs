@@ -6,9 +6,11 @@ use super::backlog::record::WITHOUT_ROUTE;
 use super::{FailureRecord, ParkedEvent};
 use crate::item::STILL_OWED;
 
+/// The start of [`NO_ROUTE`] in every release.
+const NO_ROUTE_START: &str = "no route matches this event: ";
+
 /// The error of an event that no route matches.
-pub(crate) const NO_ROUTE: &str =
-    "no route matches this event: add a route, with `to = []` to drop such events";
+pub(crate) const NO_ROUTE: &str = "no route matches this event: add a route that delivers or drops such events, and then retry the key";
 
 /// Returns the start of the error of an event that is owed to a destination without a route.
 pub(crate) fn unrouted_message(destination: &str) -> String {
@@ -30,6 +32,22 @@ pub(crate) fn unrouted_error(destination: &str, others: &[String]) -> String {
 }
 
 impl FailureRecord {
+    /// For an event that is parked for all destinations: returns whether routes have selected any for it.
+    pub(crate) fn was_routed(&self) -> bool {
+        !self.destination.is_empty()
+    }
+
+    pub(crate) fn has_no_route(&self) -> bool {
+        self.error.starts_with(NO_ROUTE_START)
+    }
+
+    /// Returns whether the event lacks only a route, and is owed to no other destinations than `own`.
+    pub(crate) fn is_unrouted_among(&self, own: &[String]) -> bool {
+        let is_own = |name: &&str| own.iter().any(|own| own == name);
+        (self.has_no_route() && (!self.was_routed() || own.contains(&self.destination)))
+            || (self.awaits_routes() && self.owed_destinations().iter().all(is_own))
+    }
+
     /// Returns whether the event continues by itself when the routes of its destinations return.
     pub(crate) fn awaits_routes(&self) -> bool {
         self.error.starts_with(WITHOUT_ROUTE)

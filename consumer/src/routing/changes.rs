@@ -144,7 +144,10 @@ impl<D: Deliver> Routing<D> {
             .filter(|route| route.fits_source(source))
         {
             for name in &route.to {
-                types.entry(name.as_str()).or_default().insert(&*route.kind);
+                types
+                    .entry(name.as_str())
+                    .or_default()
+                    .extend(route.kinds());
             }
         }
         SourceRoutes::new(types, period.loaded_at())

@@ -51,7 +51,7 @@ impl Account<'_> {
         let is_pending = !self.is_acknowledged || self.is_stored(HELD) || self.is_stored(FOR_ALL);
         let is_routed = self.tables.iter().any(|table| {
             let matched = table.matched(event);
-            (table.drops || !matched.is_empty())
+            (table.drops || table.skips(event) || !matched.is_empty())
                 && matched.iter().all(|name| self.was_covered(event, name))
         });
         if is_pending || is_routed || self.is_audited {
@@ -77,6 +77,9 @@ impl Account<'_> {
                 Some(State::Delivered) => has_arrived || self.is_audited,
                 Some(State::Waiting | State::Parked | State::Queued) => false,
                 _ if has_arrived && FIXED.contains(&place) => self.is_audited,
+                Some(State::Filtered) if [HELD, FOR_ALL].contains(&place) => {
+                    self.tables.iter().any(|table| table.skips(event))
+                }
                 Some(State::Filtered) => self.is_covered(event, place),
                 Some(State::Dropped | State::Rerouted) => true,
                 None => place == FOR_ALL || !self.stored.contains_key(place),
@@ -141,7 +144,7 @@ impl Ledger<'_> {
 /// Applies a step to an event's states as the history store does.
 fn record<'a>(states: &mut BTreeMap<&'a str, State>, place: &'a str, state: State) {
     if place != FOR_ALL || state == State::Rerouted {
-        states.retain(|place, state| *place != FOR_ALL || *state == State::Dropped);
+        states.retain(|place, state| *place != FOR_ALL || state.is_final());
         if place == FOR_ALL {
             return;
         }

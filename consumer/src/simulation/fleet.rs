@@ -156,7 +156,7 @@ impl Fleet<'_> {
     async fn send(&self, event: Sample) {
         let id = event.number.to_string();
         let mut queued = sample(&format!("acme.orders.{}", event.key), &id, 0)
-            .with("hmac.paid", &format!("{}{id}", event.class))
+            .with("hmac.paid", &format!("hmac.{}{id}", event.class))
             .received(wall_ms());
         if self.scenario.setup.has_api {
             queued = queued.with("\"generation\"", "\"tenant_version\":1,\"generation\"");

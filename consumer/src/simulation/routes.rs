@@ -48,6 +48,8 @@ pub struct Table {
     pub has_fixed: [bool; 3],
     /// Whether a route with `to = []` matches every event.
     pub drops: bool,
+    /// Whether `unmatched` is `skip`.
+    pub skips: bool,
 }
 
 impl Table {
@@ -66,6 +68,16 @@ impl Table {
     pub fn matched(&self, event: Sample) -> Vec<&'static str> {
         let matching = self.rules().filter(|(_, rule)| rule.matches(event));
         matching.map(|(name, _)| name).collect()
+    }
+
+    /// Returns whether an event is skipped, because only other types have routes.
+    pub fn skips(&self, event: Sample) -> bool {
+        self.skips
+            && !self.drops
+            && self.matched(event).is_empty()
+            && self
+                .rules()
+                .any(|(_, rule)| matches!(rule, Rule::Types(..)))
     }
 
     /// Returns the destinations with which the change to `next` replaces `destination` for an event.
@@ -87,6 +99,7 @@ impl fmt::Debug for Table {
             Rule::Types(prefix, Some(0)) => Some(format!("{name} {prefix}* if even")),
             Rule::Types(prefix, Some(_)) => Some(format!("{name} {prefix}* if odd")),
         });
+        let routes = routes.chain(self.skips.then(|| "skip".into()));
         let routes: Vec<_> = routes.chain(self.drops.then(|| "[] *".into())).collect();
         f.write_str(&routes.join(", "))
     }

@@ -207,6 +207,7 @@ impl Scenario {
             movable: [Rule::ALL, other.unwrap(), Rule::Unrouted],
             has_fixed: [random.bool(), random.bool(), random.u8(..3) == 0],
             drops: false,
+            skips: seed % 2 == 1,
         };
         let setup = Setup {
             workers: random.usize(1..=3),

@@ -23,6 +23,7 @@ use crate::destination::{Destination, Destinations};
 use crate::engine::{Engine, Limits};
 use crate::reshape::Reshaper;
 use crate::reshape::script::Script;
+use crate::route::unmatched::Unmatched;
 use crate::route::{Route, RouteIndex};
 use crate::routing::tenant::{TenantMode, TenantRouting};
 use crate::routing::{Declaration, Routing, activate};
@@ -194,7 +195,7 @@ fn configure(
         destinations.insert(full_name(name), destination);
         if let Rule::Types(prefix, parity) = rule {
             let route = Route {
-                kind: format!("{prefix}*"),
+                kind: format!("hmac.{prefix}*"),
                 ..Route::all_to(&full_name(name))
             };
             let filter = |parity| script(parity, move |event| usize::from(event % 2 == parity));
@@ -214,5 +215,9 @@ fn configure(
         ..Declaration::default()
     };
     let declarations = [(full_name("parts"), splitting)].into();
-    (destinations, declarations, RouteIndex::with_filters(routes))
+    let mut index = RouteIndex::with_filters(routes);
+    if table.skips {
+        index.unmatched.default = Unmatched::Skip;
+    }
+    (destinations, declarations, index)
 }

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use hookgate_history::held_backlog;
 use hookgate_message::{METADATA_ONLY, Received};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -25,6 +26,8 @@ pub(crate) struct NewlyParked {
     pub event_id: String,
     /// Empty if the key is parked for all destinations.
     pub destination: String,
+    /// Whether no route has matched the event.
+    pub is_unrouted: bool,
     pub error: Option<String>,
     pub at: u64,
 }
@@ -82,6 +85,8 @@ impl NotificationFeed {
                 key: event.group().to_owned(),
                 event_id: event.id().to_owned(),
                 destination: failed.destination.clone(),
+                is_unrouted: failed.has_no_route()
+                    && (!failed.was_routed() || failed.destination == held_backlog(tenant)),
                 error: received.and_then(|event| quotable(&failed.error, &event)),
                 at: crate::clock::wall_ms(),
             }),

@@ -32,18 +32,16 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
             return Ok(WorkOutcome::Parked);
         };
         let mut was_noted = !lookup.done.is_empty();
-        if (self.refresh.get().is_some() || was_noted || !lookup.records.is_empty())
+        if (self.refresh.get().is_some()
+            || was_noted
+            || !lookup.records.is_empty()
+            || !self.has_route(event))
             && let Some(at) = Box::pin(self.hold_or_discard(event, &lookup, true, hold)).await?
         {
-            self.telemetry.event(if at.is_empty() {
-                "dropped"
-            } else {
-                "backlogged"
-            });
-            return Ok(WorkOutcome::Done {
-                is_noted: was_noted || !at.is_empty(),
-                at,
-            });
+            return Ok(self.held_or_discarded(at, was_noted));
+        }
+        if self.skips(event, &lookup.done) {
+            return Box::pin(self.skip_message(event, &**hold)).await;
         }
         let origin = if event.receives > 1 {
             Origin::Redelivery
@@ -96,6 +94,17 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
             DeliveryResult::Dead(failed, done) => {
                 Box::pin(self.park_for_all(event, failed, done, &**hold)).await
             }
+        }
+    }
+
+    /// Counts an event that is in its tenant's backlog, or was discarded if `at` is empty.
+    fn held_or_discarded(&self, at: Vec<String>, was_noted: bool) -> WorkOutcome {
+        let is_held = !at.is_empty();
+        self.telemetry
+            .event(if is_held { "backlogged" } else { "dropped" });
+        WorkOutcome::Done {
+            is_noted: was_noted || is_held,
+            at,
         }
     }
 
@@ -185,7 +194,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         Ok(true)
     }
 
-    async fn park_for_all(
+    pub(super) async fn park_for_all(
         &self,
         event: &Event,
         failed: FailureRecord,

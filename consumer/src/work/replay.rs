@@ -37,10 +37,18 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
             let failed = unattempted(PayloadError::NotConfigured.to_string());
             return self.fail_again(parked, failed, lookup.done, &**hold).await;
         }
+        let was_routed = parked
+            .failed
+            .as_ref()
+            .is_some_and(FailureRecord::was_routed);
         // A held event is routed again when it is released, which would leave out a destination without a route.
-        let may_move = parked.owed_destinations().is_empty();
+        let may_move = !was_routed;
         if let Some(at) = Box::pin(self.hold_or_discard(event, &lookup, may_move, hold)).await? {
             return self.unpark(&parked, &at, false, &**hold).await;
+        }
+        if !was_routed && self.skips(event, &lookup.done) {
+            self.record_skip(event);
+            return self.unpark(&parked, &[], true, &**hold).await;
         }
         let owed = self.still_owed(&parked, &lookup.done, rate);
         let is_enabled = self.is_backlog_enabled() && owed.is_empty();
@@ -130,6 +138,14 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
     ) -> Result<bool, WorkError> {
         report_failed_again(&self.telemetry, &parked.event, &failed);
         failed.keep_owed(&without(&parked.owed_destinations(), &done));
+        // The name shows that the event is owed, so that the next retry does not skip it.
+        if let Some(earlier) = parked
+            .failed
+            .as_ref()
+            .filter(|_| failed.destination.is_empty())
+        {
+            failed.destination.clone_from(&earlier.destination);
+        }
         let failed = Some(failed.after(parked.failed.as_ref()));
         let parked = ParkedEvent {
             failed,

@@ -1,7 +1,7 @@
 //! Decides whether this worker may route an event of a tenant that the management API defines.
 //!
 //! A gateway may know a tenant's settings before this worker does. The worker therefore refreshes its copy if the event was
-//! accepted with a later version, or if the copy would make it park the event. If it cannot, or the tenant is paused or
+//! accepted with a later version, or if the copy has no route for the event. If it cannot, or the tenant is paused or
 //! unknown, the event moves to the tenant's [`held_backlog`]. The later events of its key follow it until that is empty.
 
 use std::sync::Arc;
@@ -24,7 +24,7 @@ use crate::routing::tenant::{TenantMode, held_backlog, is_held};
 pub type TenantRefresh = Box<dyn Fn(String) -> BoxFuture<'static, bool> + Send + Sync>;
 
 /// Returns the names of an event's tenant and source.
-fn source_of(event: &Event) -> (&str, &str) {
+pub(super) fn source_of(event: &Event) -> (&str, &str) {
     event
         .source()
         .trim_start_matches('/')
@@ -45,6 +45,12 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         event: &Event,
         backlog: Option<&str>,
     ) -> Option<TenantMode> {
+        if let Some(pending) = self.pending_reload.get()
+            && !self.has_route(event)
+            && !Box::pin(pending.wait()).await
+        {
+            return None;
+        }
         let Some(refresh) = self.refresh.get() else {
             return Some(TenantMode::Deliver);
         };
@@ -53,8 +59,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
             let routing = self.routing.load();
             let is_unknown = |name| routing.get(name).is_none() && name != held_backlog(tenant);
             let would_park = || {
-                routing.route_of(tenant, source, event.kind()).is_none()
-                    || backlog.is_some_and(is_unknown)
+                !routing.has_route(tenant, source, event.kind()) || backlog.is_some_and(is_unknown)
             };
             routing.tenant(tenant).is_none_or(|known| {
                 known.version < version || (known.mode == TenantMode::Deliver && would_park())

@@ -17,6 +17,7 @@ use crate::destination::{ConfiguredDestination, Deliver};
 use crate::engine::{Engine, Limits};
 use crate::parking::ParkingError;
 use crate::parking::any::{AnyParking, ParkingSettings};
+use crate::pending_reload::PendingReload;
 use crate::telemetry::Telemetry;
 use crate::work::Processor;
 use crate::work::backlog::BacklogRuntime;
@@ -63,6 +64,7 @@ impl<D: Deliver> WorkerInstance<D> {
             routing: ArcSwap::from_pointee(plan.routing),
             reloaded: Notify::new(),
             refresh: OnceLock::new(),
+            pending_reload: OnceLock::new(),
             telemetry: Arc::new(telemetry),
             stop,
         };
@@ -72,6 +74,11 @@ impl<D: Deliver> WorkerInstance<D> {
             parking: plan.parking,
             changing: Mutex::default(),
         })
+    }
+
+    /// Makes events without a route wait for a pending reload.
+    pub fn follow_file(&self, pending: &Arc<PendingReload>) {
+        self.work.pending_reload.get_or_init(|| Arc::clone(pending));
     }
 
     /// Returns the limits on in-flight messages.

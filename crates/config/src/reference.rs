@@ -98,6 +98,7 @@ pub fn write_section<'a>(
             "Time" | "Duration" => "duration",
             "Ttl" => "duration or `\"auto\"`",
             "String" | "SecretRef" => "string",
+            "Patterns" => "string or list of strings",
             "SocketAddr" => "address and port",
             "usize" | "u64" | "u32" => "number",
             "bool" => "`true` or `false`",

@@ -19,7 +19,7 @@ type FileDigest = [u8; 32];
 
 /// The metadata that changes when a file's content changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct FileStamp {
+pub struct FileStamp {
     device: u64,
     inode: u64,
     size: u64,
@@ -29,7 +29,7 @@ struct FileStamp {
 
 impl FileStamp {
     /// Reads the metadata of a file, following symbolic links.
-    fn of(path: &Path) -> Option<Self> {
+    pub fn of(path: &Path) -> Option<Self> {
         let of = std::fs::metadata(path).ok()?;
         Some(Self {
             device: of.dev(),

@@ -44,9 +44,11 @@ pub(crate) struct TenantObject<S = ObjectSettings> {
 pub(crate) struct ObjectSettings {
     pub plugin: Option<String>,
     pub url: Option<String>,
-    pub source: Option<String>,
-    #[serde(rename = "type")]
-    pub kind: Option<String>,
+    /// A string or a list, like `kind`.
+    #[serde(default)]
+    pub source: serde_json::Value,
+    #[serde(default, rename = "type")]
+    pub kind: serde_json::Value,
     #[serde(default)]
     pub to: Vec<String>,
     pub when: Option<String>,

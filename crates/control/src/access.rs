@@ -107,7 +107,7 @@ fn tenant_rule(method: &str, segments: &[&str]) -> Option<Rule> {
             []
             | [
                 "limits" | "events" | "rejections" | "replays" | "parked" | "sources"
-                | "destinations" | "routes" | "activity" | "health" | "backlogs",
+                | "destinations" | "routes" | "routing" | "activity" | "health" | "backlogs",
             ]
             | ["sources" | "destinations" | "routes", "{name}"]
             | ["destinations", "{name}", "status"]
@@ -117,7 +117,7 @@ fn tenant_rule(method: &str, segments: &[&str]) -> Option<Rule> {
         ) => Rule::ViewerOrOwner,
         ("PUT" | "DELETE", ["sources" | "destinations" | "routes", "{name}"])
         | ("DELETE", ["sessions"])
-        | ("PUT", ["sources", "{name}", "secrets", "{secret}"])
+        | ("PUT", ["routing"] | ["sources", "{name}", "secrets", "{secret}"])
         | (
             "POST",
             ["replays" | "parked" | "portal-links"]

@@ -44,7 +44,7 @@ pub use follower::{Deletion, Follower};
 pub use hookgate_sql::Location;
 pub use host::delivery::{
     DeliveryError, DeliveryHost, DestinationStatus, ParkedAction, ParkedEvent, ParkedKey,
-    ParkedPage, ParkedRequest, QueueStatus, SkippedItem, TestResult,
+    ParkedPage, ParkedRequest, QueueStatus, RouteCoverage, SkippedItem, TestResult,
 };
 pub use host::plugins::{PluginHost, StagedPlugin};
 pub use host::preview::{

@@ -11,6 +11,7 @@ pub(crate) mod objects;
 pub(crate) mod plugins;
 pub(crate) mod replays;
 mod restrictions;
+pub(crate) mod routing;
 pub(crate) mod scope;
 pub(crate) mod secrets;
 pub(crate) mod sessions;

@@ -104,6 +104,7 @@ Examples:
   hookgate tenants create shop
   hookgate tenants show shop --json
   hookgate tenants limits shop rate=600/m max_body=256KiB
+  hookgate tenants routing shop unmatched=skip
   hookgate tenants pause shop --api https://hookgate.internal --token file:admin.key
   hookgate tenants disable shop
   hookgate tenants resume shop

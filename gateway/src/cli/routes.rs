@@ -93,7 +93,10 @@ fn parking_reason(preview: &EventPreview, is_notification: bool) -> Option<&'sta
         Some("a filter failed")
     } else if destinations.iter().any(|to| to.error.is_some()) {
         Some("a request cannot be built")
-    } else if !is_notification && routes.iter().all(|route| route.result == "skipped") {
+    } else if !is_notification
+        && !preview.skipped
+        && routes.iter().all(|route| route.result == "skipped")
+    {
         Some("no route matches it")
     } else {
         None

@@ -9,7 +9,7 @@ use hookgate_config::document::Document;
 use hookgate_config::watch::read_regular;
 use hookgate_consumer::hosted::preview::{Audience, Previewer};
 use hookgate_consumer::hosted::{TenantPlan, tables};
-use hookgate_control::{ControlSettings, TenantConfig};
+use hookgate_control::{ControlSettings, RouteCoverage, TenantConfig};
 
 use super::problem::Problems;
 use super::secret::{Environment, ProcessEnvironment};
@@ -70,6 +70,7 @@ impl LoadedConfig {
         let delivery = tables::Tenant {
             destinations: take(&mut written.destinations),
             routes: take(&mut written.routes),
+            unmatched: written.unmatched,
         };
         ApiTenant {
             sources: validate::api_tenant(config, &self.settings, &mut problems),
@@ -103,6 +104,18 @@ impl LoadedConfig {
             self.api_tenant(before).delivery,
             self.api_tenant(after).delivery,
         )
+    }
+
+    /// Returns what becomes of a tenant's events whose type has no route. This method blocks.
+    pub fn route_coverage(&self, config: &TenantConfig) -> RouteCoverage {
+        let tenant = self.api_tenant(config);
+        // The API shows a tenant of the file without some of its keys, so its errors mean nothing.
+        let sources = worker::routed(&tenant.sources, &self.problems.none());
+        let sections = &self.settings.worker.sections;
+        RouteCoverage {
+            skips_by_default: sections.unmatched() == tables::Unmatched::Skip,
+            warnings: sections.partly_routed(&config.name, tenant.delivery, &sources),
+        }
     }
 
     /// Builds a tenant's destinations and routes, and adds their problems to its own.

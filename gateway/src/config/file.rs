@@ -289,6 +289,8 @@ pub(crate) struct Tenant {
     pub destinations: BTreeMap<String, tables::Destination>,
     /// The tenant's routes.
     pub routes: Vec<tables::Route>,
+    /// Overrides `worker.unmatched`.
+    pub unmatched: Option<tables::Unmatched>,
 }
 
 /// A source is one tenant's endpoint for one provider.

@@ -179,7 +179,7 @@ fn worker_part(headings: &[(&str, &str)]) -> String {
             heading,
             &all[name].documentation,
             &all[name].keys,
-            &["RequestMode", "ClientAuthentication"],
+            &["Unmatched", "RequestMode", "ClientAuthentication"],
         );
     }
     part

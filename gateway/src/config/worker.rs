@@ -30,6 +30,7 @@ impl WorkerSettings {
                 tables::Tenant {
                     destinations,
                     routes,
+                    unmatched: tenant.unmatched,
                 },
             )
         });

@@ -36,6 +36,7 @@ pub(crate) fn describe(
     EventPreview {
         routes: routes.collect(),
         destinations: destinations.collect(),
+        skipped: preview.is_skipped,
         error: None,
     }
 }

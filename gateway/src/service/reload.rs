@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use hookgate_config::watch::{SETTLED, WatchedFiles};
+use hookgate_consumer::hosted::PendingReload;
 use hookgate_plugin_host::Sandbox;
 use hookgate_process::clock::after;
 use tokio::signal::unix::Signal;
@@ -51,6 +52,7 @@ const CERTIFICATE_CHECK: Duration = Duration::from_hours(1);
 /// Watches for changes and replaces the configuration of a running gateway.
 pub(super) struct Reloader {
     file: PathBuf,
+    pending: Arc<PendingReload>,
     sandbox: Arc<Sandbox>,
     live: Arc<ArcSwap<ActiveConfig>>,
     gateway: Arc<Gateway<Backends>>,
@@ -110,6 +112,7 @@ impl Reloader {
         }
         let reload = Self {
             file: file.to_owned(),
+            pending: worker.follow_file(file),
             sandbox,
             live,
             gateway,
@@ -146,13 +149,16 @@ impl Reloader {
                     let _ = self.blocking(|this, tried| tried.remote.fetched.fetch_text(&this.file)).await;
                     self.attempt().await;
                 }
-                () = after(watch, looked) => {
+                stamp = self.pending.next_poll(watch, looked, changed.is_some()) => {
                     let now = self.blocking(Self::untried).await.unwrap_or_default();
                     // If two consecutive polls see the same content, the files are no longer being written.
                     let is_settled = now.is_some() && now == changed;
                     changed = now.filter(|_| !is_settled);
                     if is_settled {
                         self.attempt().await;
+                    }
+                    if changed.is_none() {
+                        self.pending.finish(stamp);
                     }
                     looked = Instant::now();
                 }

@@ -6,9 +6,10 @@
 mod broker;
 
 use std::net::SocketAddr;
+use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
-use hookgate_consumer::hosted::{RemoteQueues, WorkerInstance, WorkerPlan};
+use hookgate_consumer::hosted::{PendingReload, RemoteQueues, WorkerInstance, WorkerPlan};
 use hookgate_control::Follower;
 use hookgate_history::Recorder;
 use tokio::runtime::Handle;
@@ -31,6 +32,7 @@ pub(super) struct WorkerHost {
     history: Recorder,
     /// Set if the management API defines tenants.
     follower: OnceLock<Follower>,
+    pending_reload: OnceLock<Arc<PendingReload>>,
     runtime: Handle,
     /// The admin listener's address, which is set once the process serves.
     admin: OnceLock<SocketAddr>,
@@ -48,6 +50,7 @@ impl WorkerHost {
             embedded,
             history,
             follower: OnceLock::new(),
+            pending_reload: OnceLock::new(),
             runtime,
             admin: OnceLock::new(),
             stop: CancellationToken::new(),
@@ -113,6 +116,14 @@ impl WorkerHost {
         self.follower.get_or_init(|| follower);
     }
 
+    /// Makes the worker wait for reloads of the configuration at `path`. Call this before [`Self::start`].
+    pub fn follow_file(&self, path: &Path) -> Arc<PendingReload> {
+        Arc::clone(
+            self.pending_reload
+                .get_or_init(|| PendingReload::new(path).into()),
+        )
+    }
+
     /// Starts delivering, now or as soon as a reload adds a worker. Call this before the first reload.
     pub fn start(&self, admin: SocketAddr) {
         let _ = self.admin.set(admin);
@@ -122,6 +133,9 @@ impl WorkerHost {
     }
 
     fn spawn(&self, admin: SocketAddr) {
+        if let Some((worker, pending)) = self.slot.get().zip(self.pending_reload.get()) {
+            worker.follow_file(pending);
+        }
         if let Some((worker, follower)) = self.slot.get().zip(self.follower.get().cloned()) {
             worker.follow_tenants(Box::new(move |tenant| {
                 let follower = follower.clone();

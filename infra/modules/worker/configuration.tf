@@ -108,7 +108,8 @@ locals {
     )
   }
 
-  routes = [for route in var.routes : [for key, value in route : "${key} = ${jsonencode(value)}" if value != null]]
+  # An attribute cannot be either a string or a list, so `sources` and `types` stand for the lists.
+  routes = [for route in var.routes : [for key, value in route : "${lookup({ sources = "source", types = "type" }, key, key)} = ${jsonencode(value)}" if value != null]]
 
   order = ["queue", "retry", "parking", "admin"]
 

@@ -453,14 +453,21 @@ variable "destination_key_arns" {
 }
 
 variable "routes" {
-  description = "Rules that map events to destinations. The attributes are the keys of `[[routes]]` in docs/reference/configuration.md."
+  description = "Rules that map events to destinations. The attributes are the keys of `[[routes]]` in docs/reference/configuration.md. For a list of patterns, use `sources` or `types`."
   type = list(object({
-    tenant = optional(string)
-    source = optional(string)
-    type   = optional(string)
-    when   = optional(string)
-    to     = list(string)
+    tenant  = optional(string)
+    source  = optional(string)
+    sources = optional(list(string))
+    type    = optional(string)
+    types   = optional(list(string))
+    when    = optional(string)
+    to      = list(string)
   }))
+
+  validation {
+    condition     = alltrue([for route in var.routes : (route.source == null || route.sources == null) && (route.type == null || route.types == null)])
+    error_message = "A route has both `source` and `sources`, or both `type` and `types`.\nhint: put all patterns into the list."
+  }
 
   validation {
     condition     = length(var.routes) > 0 || var.api != null
@@ -506,8 +513,14 @@ variable "queue" {
     visibility    = optional(string)
     max_in_flight = optional(number)
     max_bytes     = optional(string)
+    unmatched     = optional(string)
   })
   default = {}
+
+  validation {
+    condition     = alltrue([for value in var.queue.unmatched[*] : contains(["skip", "park"], value)])
+    error_message = "queue.unmatched has an unknown value.\nhint: use \"skip\" or \"park\"."
+  }
 }
 
 variable "retry" {

@@ -1,11 +1,13 @@
 //! Tests when events move to the backlog and how it drains, using a paused clock.
 
 mod routes;
+mod unmatched;
 
 use super::troubles::seconds;
 use super::*;
 use crate::clock::wall_ms;
 use crate::parking::backlog::settings::ENABLED;
+use crate::route::unmatched::Unmatched;
 use crate::routing::Routing;
 
 const fn ms(count: u64) -> Duration {
@@ -19,6 +21,7 @@ struct Fleet {
     sequence: std::cell::Cell<u64>,
     /// The routes with which the worker starts, instead of those by tenant.
     first_routes: Option<Vec<Route>>,
+    unmatched: Unmatched,
 }
 
 impl Fleet {
@@ -39,6 +42,7 @@ impl Fleet {
                 .collect(),
             sequence: 0.into(),
             first_routes: None,
+            unmatched: Unmatched::Park,
         }
     }
 
@@ -91,12 +95,9 @@ impl Fleet {
             )
         };
         let destinations = self.destinations.iter().map(destination).collect();
-        Routing::new(
-            destinations,
-            BTreeMap::new(),
-            crate::route::RouteIndex::new(routes),
-            Backoff::default(),
-        )
+        let mut index = crate::route::RouteIndex::new(routes);
+        index.unmatched.default = self.unmatched;
+        Routing::new(destinations, BTreeMap::new(), index, Backoff::default())
     }
 
     /// Makes a destination fail for these events until it is healed.

@@ -62,6 +62,8 @@ pub(crate) enum RemovalReason {
     Routed,
     /// The routes give no destination to a held event, or to one that an operator retries.
     DroppedByRoutes,
+    /// No route matches the type of a held event, and such events are skipped.
+    Unmatched,
     DroppedByOperator,
     TenantDeleted,
 }

@@ -20,6 +20,7 @@ pub(crate) enum ParkedScope<'a> {
     /// The events that are parked for this destination alone.
     Destination(&'a str),
     /// The keys that start with `prefix`. With `destinations`, only the events that are parked for one of them alone.
+    /// The empty name adds the keys that are parked for all destinations because they lack a route.
     Range {
         prefix: &'a str,
         destinations: Option<&'a [String]>,
@@ -27,11 +28,13 @@ pub(crate) enum ParkedScope<'a> {
 }
 
 impl ParkedScope<'_> {
-    fn includes_for_all(self) -> bool {
+    fn may_include_for_all(self) -> bool {
         match self {
             Self::Everything | Self::ForAll => true,
             Self::Destination(_) => false,
-            Self::Range { destinations, .. } => destinations.is_none(),
+            Self::Range { destinations, .. } => {
+                destinations.is_none_or(|names| names.iter().any(String::is_empty))
+            }
         }
     }
 
@@ -112,8 +115,32 @@ impl<'a> ParkedKeys<'a> {
         }
     }
 
+    async fn includes_for_all(self, group: &str) -> Result<bool, ParkingError> {
+        match self.scope {
+            ParkedScope::Range {
+                destinations: Some(own),
+                ..
+            } if self.scope.may_include_for_all() && self.scope.reaches(group) => {
+                let first = self
+                    .store
+                    .events_for_all(group, None, 1)
+                    .await?
+                    .into_iter()
+                    .next();
+                Ok(first
+                    .and_then(|first| first.failed)
+                    .is_some_and(|failed| failed.is_unrouted_among(own)))
+            }
+            ParkedScope::Range {
+                destinations: Some(_),
+                ..
+            } => Ok(false),
+            scope => Ok(scope.may_include_for_all()),
+        }
+    }
+
     pub async fn key(self, group: &str) -> Result<Option<Key>, ParkingError> {
-        let for_all = match self.scope.includes_for_all() {
+        let for_all = match self.includes_for_all(group).await? {
             true => self.store.key_for_all(group).await?,
             false => None,
         };
@@ -128,7 +155,7 @@ impl<'a> ParkedKeys<'a> {
         after: Option<&str>,
         limit: usize,
     ) -> Result<Vec<(String, ParkedParts)>, ParkingError> {
-        let for_all = match self.scope.includes_for_all() {
+        let for_all = match self.scope.may_include_for_all() {
             true => self.store.keys_for_all(after, limit).await?,
             false => Vec::new(),
         };
@@ -155,7 +182,8 @@ impl<'a> ParkedKeys<'a> {
             cursor = next;
         }
         for (group, key) in for_all {
-            keys.entry(group).or_default().for_all = Some(key);
+            let key = self.includes_for_all(&group).await?.then_some(key);
+            keys.entry(group).or_default().for_all = key;
         }
         let keys = keys.into_iter().take(limit);
         Ok(keys
@@ -193,7 +221,7 @@ impl<'a> ParkedKeys<'a> {
         after: Option<&str>,
         limit: usize,
     ) -> Result<Vec<(Option<String>, ParkedEvent)>, ParkingError> {
-        let for_all = match self.scope.includes_for_all() {
+        let for_all = match self.includes_for_all(group).await? {
             true => self.store.events_for_all(group, after, limit).await?,
             false => Vec::new(),
         };
@@ -264,11 +292,19 @@ pub(crate) async fn change(
     scope: ParkedScope<'_>,
     change: &Change,
 ) -> Result<(), ParkingError> {
-    // This call also writes the audit record, which must be durable before anything else changes.
-    let steps = change.steps.iter().filter(|_| scope.includes_for_all());
+    let scoped = ParkedKeys {
+        store: &*store,
+        scope,
+    };
+    let mut steps = Vec::new();
+    for step in &change.steps {
+        if scoped.includes_for_all(&step.group).await? {
+            steps.push(step.clone());
+        }
+    }
     let mut for_all = Change {
         audit: change.audit.clone(),
-        steps: steps.cloned().collect(),
+        steps,
     };
     let only = match scope {
         ParkedScope::Destination(name) => Some(name),
@@ -282,6 +318,7 @@ pub(crate) async fn change(
         let reason = format!("(only at {name}) {}", change.audit.reason);
         reason.trim_end().clone_into(&mut for_all.audit.reason);
     }
+    // This call also writes the audit record, which must be durable before anything else changes.
     store.change_for_all(&for_all).await?;
     let (backlog, rate) = (
         Backlog::new(store),

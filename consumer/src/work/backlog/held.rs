@@ -25,10 +25,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
     ) -> Result<EntryResult, ParkingError> {
         let routing = &*self.work.routing.load_full();
         let cache = InputCache::default();
-        let Some(routed) = &routing.filter(received, (!event.is_large()).then_some(&cache)) else {
-            let failed = unattempted_at(&record.id.destination, NO_ROUTE.into());
-            return Ok(EntryResult::Kept(Release::Parked(failed)));
-        };
+        let routed = routing.filter(received, (!event.is_large()).then_some(&cache));
         let progress = held_progress_key(event);
         let mut done = self.work.parking.done(&progress).await?;
         done.extend(
@@ -36,6 +33,13 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                 .into_iter()
                 .map(str::to_owned),
         );
+        let Some(routed) = &routed else {
+            if self.work.skips(event, &done) {
+                return Ok(EntryResult::Removed(RemovalReason::Unmatched));
+            }
+            let failed = unattempted_at(&record.id.destination, NO_ROUTE.into());
+            return Ok(EntryResult::Kept(Release::Parked(failed)));
+        };
         for name in without(&routed.selected, &done) {
             let Ok(kept) = self.work.keep(event).await else {
                 return Ok(EntryResult::Kept(Release::Later(REST, None)));

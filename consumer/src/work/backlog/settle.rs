@@ -146,6 +146,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                     telemetry.filtered(&received, &[destination]);
                 }
             }
+            RemovalReason::Unmatched => history.unmatched(event, destination),
             RemovalReason::HandedOver => history.rerouted(event, destination),
             RemovalReason::Routed => history.step(
                 event,
@@ -206,7 +207,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                 failpoint::here(by_state(failpoint::AFTER_REMOVE, failpoint::AFTER_FINISH));
                 work.telemetry.event(by_state("drained", "retried"));
             }
-            RemovalReason::Filtered => work.telemetry.event("filtered"),
+            RemovalReason::Filtered | RemovalReason::Unmatched => work.telemetry.event("filtered"),
             RemovalReason::DroppedByRoutes | RemovalReason::TenantDeleted => {
                 work.telemetry.event("dropped");
             }

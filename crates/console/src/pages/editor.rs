@@ -32,6 +32,14 @@ pub(crate) trait ObjectForm: 'static {
     fn finish(_settings: &mut Value) -> Result<()> {
         Ok(())
     }
+
+    /// Saves the inputs that do not belong to the object. `check` makes the API validate the object without saving it.
+    fn save_related(
+        _visit: &Visit,
+        _check: impl Future<Output = Result<()>> + Send,
+    ) -> impl Future<Output = Result<()>> + Send {
+        async { Ok(()) }
+    }
 }
 
 /// An object that is being added or changed.
@@ -43,6 +51,8 @@ pub(crate) struct Draft {
     /// The suggested name of a new object.
     pub name: String,
     pub sections: Vec<Section>,
+    /// Hidden fields with the related settings as the visitor first saw them.
+    pub seen: Vec<(&'static str, String)>,
     /// An explanation above the form.
     pub introduction: Markup,
 }
@@ -99,6 +109,12 @@ fn page<F: ObjectForm>(
             .sections
             .insert(0, Section::open([Input::object_name()]));
     }
+    hidden.extend(
+        draft
+            .seen
+            .iter()
+            .map(|(name, value)| (*name, visit.fields.get(name).unwrap_or(value))),
+    );
     let (title, button) = match is_new {
         true => (format!("Add a {noun}"), format!("Add the {noun}")),
         false => (format!("Edit the {noun} {}", visit.object), "Save".into()),
@@ -135,6 +151,7 @@ pub(crate) async fn show<F: ObjectForm>(visit: Arc<Visit>) -> Result<Reply> {
 pub(super) async fn create<T: DeserializeOwned>(
     visit: &Visit,
     target: &str,
+    query: &str,
     settings: &Value,
 ) -> Result<(String, T)> {
     let name = visit
@@ -142,7 +159,7 @@ pub(super) async fn create<T: DeserializeOwned>(
         .get("name")
         .ok_or_else(|| Problem::invalid("name", "enter a name"))?
         .to_lowercase();
-    let call = ApiCall::new(Method::PUT, &format!("{target}/{}", segment(&name)));
+    let call = ApiCall::new(Method::PUT, &format!("{target}/{}{query}", segment(&name)));
     match visit.send(call.with_json(settings).expecting(None)).await {
         Ok((object, _)) => Ok((name, object)),
         Err(problem) => Err(match problem.status() {
@@ -189,12 +206,29 @@ async fn change_object<F: ObjectForm, T: DeserializeOwned>(
 async fn save<F: ObjectForm>(visit: &Visit, draft: &Draft) -> Result<TenantObject<IgnoredAny>> {
     let mut settings = form::apply(&draft.sections, &draft.settings, &visit.fields)?;
     F::finish(&mut settings)?;
+    let check = async {
+        put::<F>(visit, draft, &settings, "?dry_run=true")
+            .await
+            .map(drop)
+    };
+    F::save_related(visit, check).await?;
+    put::<F>(visit, draft, &settings, "").await
+}
+
+async fn put<F: ObjectForm>(
+    visit: &Visit,
+    draft: &Draft,
+    settings: &Value,
+    query: &str,
+) -> Result<TenantObject<IgnoredAny>> {
     match draft.is_new() {
-        true => Ok(create(visit, &format!("/{}s", F::NOUN), &settings).await?.1),
+        true => Ok(create(visit, &format!("/{}s", F::NOUN), query, settings)
+            .await?
+            .1),
         false => {
             change_object::<F, _>(
                 visit,
-                ApiCall::new(Method::PUT, &path::<F>(&visit.object)).with_json(&settings),
+                ApiCall::new(Method::PUT, &(path::<F>(&visit.object) + query)).with_json(settings),
             )
             .await
         }

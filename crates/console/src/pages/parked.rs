@@ -65,6 +65,11 @@ fn event_row(visit: &Visit, key: &ParkedKey, event: &ParkedEvent) -> Markup {
     }
 }
 
+fn lacks_route(key: &ParkedKey) -> bool {
+    let error = key.events.first().and_then(|event| event.error.as_ref());
+    error.is_some_and(|error| error.starts_with("no route "))
+}
+
 fn actions(visit: &Visit, key: &ParkedKey) -> Markup {
     let (url, hidden) = (visit.link("/parked/key"), [("key", key.key.as_str())]);
     let button = |action, label, class| action_button(&url, action, label, class, &hidden);
@@ -72,6 +77,10 @@ fn actions(visit: &Visit, key: &ParkedKey) -> Markup {
         "Remove {} of this key without delivering anything?",
         count(key.count, "event")
     );
+    let is_at_destination = key.events.iter().any(|event| event.destination.is_some());
+    if lacks_route(key) && !is_at_destination && !visit.is_operator() {
+        return button("retry", "Retry", "primary");
+    }
     html! {
         (confirmation("Drop", &question, button("drop", "Drop all events", "danger")))
         (confirmation("Skip", "Remove the event that failed without delivering it, and retry the others? If one item of a split event failed, only that item is removed.", button("skip", "Skip the event", "danger")))
@@ -106,7 +115,14 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
                     div { dt { "Parked" } dd { (ago(Some(key.since), visit.now)) } }
                 }
                 div.card.flush { (table(&["Type", "Id", "Destination", "Attempts", "Error"], html! { @for event in &key.events { (event_row(&visit, key, event)) } })) }
-                p.muted { "Fix the cause at the destination, then retry. The events are delivered in order." }
+                p.muted {
+                    @if lacks_route(key) {
+                        "Change " a href=(visit.link("/routes")) { "the routes" } " so that they deliver, skip or drop this type"
+                    } @else {
+                        "Fix the cause at the destination"
+                    }
+                    ", then retry. The events are delivered in order."
+                }
             } @else {
                 div.card.flush { (empty("This key is not parked", html! {
                     a href=(with_query(&visit.link("/events"), &[("key", name)])) { "Its events" } " show what became of them."

@@ -71,6 +71,8 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
         div.introduction { p { "How the current settings would deliver this event. Nothing is sent, and secrets are shown as ***." } }
         @if let Some(error) = &preview.error {
             (notice("warn", "there is no preview", Some(error.as_str())))
+        } @else if preview.skipped {
+            (notice("warn", "no route matches this type", Some("the event is skipped, and blocks nothing")))
         } @else if preview.routes.iter().all(|route| route.result == "skipped") {
             (notice("warn", "no route matches", Some(unrouted)))
         }

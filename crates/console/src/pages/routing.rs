@@ -2,20 +2,52 @@
 
 use std::sync::Arc;
 
+use axum::http::Method;
+use hookgate_control::Finding;
 use maud::{Markup, html};
+use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::editor::{Draft, ObjectForm};
 use super::setup;
-use crate::client::{Problem, Result};
+use crate::client::{ApiCall, Problem, Result};
 use crate::form::{Input, InputKind, Section};
 use crate::model::{Backlog, List, TenantObject};
 use crate::view::components::{empty, table};
+use crate::view::form::finding;
 use crate::view::layout::{Page, Reply};
 use crate::visit::{Visit, segment};
 
+/// The settings that are either a string or a list.
+const PATTERNS: [&str; 2] = ["source", "type"];
+
+/// The hidden field with the tenant's `unmatched`. An outdated form must not undo a change that somebody else has made.
+const SEEN_UNMATCHED: &str = "unmatched:seen";
+
+/// The value of [`SEEN_UNMATCHED`] for a tenant without a setting.
+const DEFAULT: &str = "default";
+
+#[derive(Deserialize)]
+struct TenantRouting {
+    settings: RoutingSettings,
+    defaults: RoutingSettings,
+    warnings: Vec<Finding>,
+}
+
+#[derive(Deserialize)]
+struct RoutingSettings {
+    unmatched: Option<String>,
+}
+
+fn patterns(setting: &Value) -> Vec<&str> {
+    let all = setting
+        .as_array()
+        .map_or(std::slice::from_ref(setting), Vec::as_slice);
+    all.iter().filter_map(Value::as_str).collect()
+}
+
 fn row(visit: &Visit, route: &TenantObject, can_edit: bool) -> Markup {
-    let pattern = |pattern: &Option<String>| html! { @if let Some(pattern) = pattern { code { bdi { (pattern) } } } @else { span.muted { "Any" } } };
+    let pattern = |setting: &Value| html! { @if setting.is_null() { span.muted { "Any" } } @else { code { bdi { (patterns(setting).join(", ")) } } } };
     html! {
         tr {
             td { @if can_edit { a href=(visit.link(&format!("/routes/{}/edit", segment(&route.name)))) { (route.name) } } @else { (route.name) } }
@@ -30,8 +62,21 @@ fn row(visit: &Visit, route: &TenantObject, can_edit: bool) -> Markup {
 pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
     let routes: List<TenantObject> = visit.get("/routes").await?;
     let (can_edit, steps) = (visit.can_edit().await, setup::steps(&visit).await);
+    let routing: TenantRouting = visit.get("/routing").await?;
+    let unmatched = match routing
+        .settings
+        .unmatched
+        .or(routing.defaults.unmatched)
+        .as_deref()
+    {
+        Some("skip") => {
+            "If its source has routes only for other types, it is skipped. If its source has no route, its key is parked."
+        }
+        _ => "If none matches, its key is parked.",
+    };
     let body = html! {
         (steps.unwrap_or_default())
+        @for warning in &routing.warnings { (finding("warn", warning)) }
         div.card.flush {
             @if routes.items.is_empty() {
                 (empty("There are no routes yet", "A route sends the events that match it to destinations. Add one before the first event arrives."))
@@ -39,7 +84,7 @@ pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
                 (table(&["Name", "Source", "Event type", "Filter", "Destinations"], html! { @for route in &routes.items { (row(&visit, route, can_edit)) } }))
             }
         }
-        p.muted { "An event goes to the destinations of all routes that match it, including the operator's routes for all tenants. If none matches, its key is parked." }
+        p.muted { "An event goes to the destinations of all routes that match it, including the operator's routes for all tenants. " (unmatched) }
     };
     let actions = html! {
         @if can_edit { a.button href=(visit.link("/new-route?kind=notifications")) { "Subscribe to notifications" } }
@@ -73,7 +118,7 @@ async fn destinations(visit: &Visit) -> Result<Vec<String>> {
 
 impl ObjectForm for RouteForm {
     const NOUN: &str = "route";
-    const ON_DELETION: &str = "Events that no other route matches will be parked, and so will the backlog of a destination that is left without a route.";
+    const ON_DELETION: &str = "Events that no other route matches will be parked or skipped. The backlog of a destination that is left without a route will be parked.";
     const HAS_PAGE: bool = false;
 
     async fn describe(visit: &Visit, draft: &mut Draft) -> Result<()> {
@@ -100,9 +145,26 @@ impl ObjectForm for RouteForm {
             ""
         };
         draft.settings["drop"] = (draft.settings["to"] == json!([])).into();
+        for key in PATTERNS {
+            if draft.settings[key].is_string() {
+                draft.settings[key] = json!([draft.settings[key]]);
+            }
+        }
+        let routing: TenantRouting = visit.get("/routing").await?;
+        let unmatched = format!(
+            "For the types that no route of a source selects: skip records them as filtered, and park blocks their keys until \
+             you add a route and retry. This applies to all routes of the tenant. The default is {}.",
+            routing.defaults.unmatched.unwrap_or_default()
+        );
+        draft.settings["unmatched"] = json!(routing.settings.unmatched);
+        draft.seen = vec![(
+            SEEN_UNMATCHED,
+            routing.settings.unmatched.unwrap_or_else(|| DEFAULT.into()),
+        )];
         draft.sections = vec![Section::open([
-            Input::new(&["source"], "Source", InputKind::Text).help("The name of a source, in which * matches any text. Leave it empty for all sources."),
-            Input::new(&["type"], "Event type", InputKind::Text).example("stripe.invoice.*").help("It starts with the provider's name. Leave it empty for all types. Notifications need a type that starts with \"hookgate.\"."),
+            Input::new(&["source"], "Source", InputKind::List).help("The name of a source, in which * matches any text. Separate several with commas, or leave it empty for all sources."),
+            Input::new(&["type"], "Event type", InputKind::List).example("stripe.invoice.*").help("It starts with the provider's name. Separate several with commas, or leave it empty for all types. Notifications need a type that starts with \"hookgate.\"."),
+            Input::new(&["unmatched"], "Unmatched types", InputKind::Select(&["skip", "park"])).help(&unmatched),
             Input::new(&["when"], "Filter", InputKind::Multiline).example("body.ref == 'refs/heads/main'").help("An expression with the variables body, headers and event. The route takes only the events for which it is true."),
             Input::new(&["to"], "Destinations", InputKind::Choices(names)).help(help),
             Input::new(&["drop"], "Drop the events instead", InputKind::Switch).help("They are delivered only if another route matches them."),
@@ -110,8 +172,37 @@ impl ObjectForm for RouteForm {
         Ok(())
     }
 
-    /// An empty list drops events, so it must be chosen on purpose.
+    /// The setting precedes the route, so that no event is parked in between.
+    async fn save_related(
+        visit: &Visit,
+        check: impl Future<Output = Result<()>> + Send,
+    ) -> Result<()> {
+        let chosen = visit.fields.get("unmatched");
+        if chosen
+            != visit
+                .fields
+                .get(SEEN_UNMATCHED)
+                .filter(|seen| *seen != DEFAULT)
+        {
+            check.await?;
+            let call =
+                ApiCall::new(Method::PUT, "/routing").with_json(&json!({ "unmatched": chosen }));
+            visit.send::<TenantRouting>(call).await?;
+        }
+        Ok(())
+    }
+
     fn finish(settings: &mut Value) -> Result<()> {
+        for key in PATTERNS {
+            // Release 0.3.0 can load a tenant only if it has no lists.
+            if let [single] = patterns(&settings[key])[..] {
+                settings[key] = json!(single);
+            }
+        }
+        if let Some(fields) = settings.as_object_mut() {
+            fields.remove("unmatched");
+        }
+        // An empty list drops events, so it must be chosen on purpose.
         let drops = settings
             .as_object_mut()
             .and_then(|fields| fields.remove("drop"))

@@ -36,7 +36,7 @@ pub(crate) async fn show_new(visit: Arc<Visit>) -> Result<Reply> {
 }
 
 pub(crate) async fn create(visit: Arc<Visit>) -> Result<Reply> {
-    match editor::create::<IgnoredAny>(&visit, "/tenants", &json!({})).await {
+    match editor::create::<IgnoredAny>(&visit, "/tenants", "", &json!({})).await {
         Ok((name, _)) => Ok(Reply::Redirect(link(Some(&name), ""))),
         Err(problem) => new_page(&visit, Some(&problem)),
     }

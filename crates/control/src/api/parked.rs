@@ -33,6 +33,9 @@ const MAX_EVENTS: usize = 20;
 /// The time after which a request stops looking for more keys.
 const MAX_SCAN: Duration = Duration::from_secs(2);
 
+/// Stands for the keys without a route among the destinations of a [`ParkedRequest`].
+const UNROUTED: &str = "";
+
 pub(super) fn routes() -> OpenApiRouter<Arc<ApiState>> {
     OpenApiRouter::new()
         .routes(routes!(list_parked_keys, change_parked_keys))
@@ -67,7 +70,9 @@ impl KeyFilter {
             tenant: scope.tenant.clone(),
             destinations: match self.destination {
                 Some(name) => Some(vec![scope.named_destination("destination", &name)?]),
-                None => scope.visible(),
+                None => scope
+                    .visible()
+                    .map(|names| [names, vec![UNROUTED.into()]].concat()),
             },
             key: self.key,
             source: self.source,
@@ -180,10 +185,13 @@ async fn change_parked_keys(
     };
     if let Some(names) = &mut request.destinations
         && tenant.scope.is_restricted()
-        && matches!(change.action, ParkedAction::Skip | ParkedAction::Drop)
     {
-        // The events that have waited during the tenant's pause are also those of the global destinations.
-        names.retain(|name| tenant.scope.destinations.contains(name));
+        // Events that have not been routed yet may also be those of global destinations.
+        names.retain(|name| match change.action {
+            ParkedAction::Retry => true,
+            ParkedAction::Stop => name != UNROUTED,
+            ParkedAction::Skip | ParkedAction::Drop => tenant.scope.destinations.contains(name),
+        });
     }
     let action = match change.action {
         ParkedAction::Retry => "retry",

@@ -1,4 +1,4 @@
-//! The routes for tenants and their limits.
+//! The routes for tenants, their limits and their routing settings.
 
 use std::sync::Arc;
 
@@ -14,7 +14,9 @@ use super::extract::{DryRun, JsonBody, Paging, Preconditions, QueryParameters};
 use super::reply;
 use super::state::ApiState;
 use crate::model::limits::Limits;
+use crate::model::route::RoutingSettings;
 use crate::operations::call::{Call, Outcome};
+use crate::operations::routing::TenantRouting;
 use crate::operations::tenants::{Tenant, TenantSettings};
 use crate::problem::{ApiResult, Finding};
 
@@ -23,6 +25,7 @@ pub(super) fn routes() -> OpenApiRouter<Arc<ApiState>> {
         .routes(routes!(list_tenants))
         .routes(routes!(get_tenant, put_tenant, delete_tenant))
         .routes(routes!(get_limits, put_limits))
+        .routes(routes!(get_routing, put_routing))
 }
 
 /// One page of tenants.
@@ -149,4 +152,34 @@ async fn put_limits(
         control.put_limits(call, tenant, &settings)
     });
     Ok(limits(change.await?))
+}
+
+/// Returns the handling of a tenant's events whose type has no route.
+#[utoipa::path(
+    get, path = "/tenants/{tenant}/routing", tag = "routes", params(("tenant" = String, Path)),
+    responses((status = OK, description = "The settings", body = TenantRouting, headers(("ETag" = String)))),
+)]
+async fn get_routing(
+    State(state): State<Arc<ApiState>>,
+    Path(tenant): Path<String>,
+) -> ApiResult<Response> {
+    let read = state.run(move |control| control.get_routing(&tenant));
+    Ok(reply::object(read.await?, |outcome| outcome.value))
+}
+
+/// Replaces a tenant's routing settings. Keys that are already parked need a retry.
+#[utoipa::path(
+    put, path = "/tenants/{tenant}/routing", tag = "routes", params(("tenant" = String, Path), DryRun, Preconditions), request_body = RoutingSettings,
+    responses((status = OK, description = "The settings", body = TenantRouting, headers(("ETag" = String)))),
+)]
+async fn put_routing(
+    State(state): State<Arc<ApiState>>,
+    Path(tenant): Path<String>,
+    call: Call,
+    JsonBody(settings): JsonBody<RoutingSettings>,
+) -> ApiResult<Response> {
+    let change = state.change(call, &tenant, move |control, call, tenant| {
+        control.put_routing(call, tenant, settings)
+    });
+    Ok(reply::object(change.await?, |outcome| outcome.value))
 }

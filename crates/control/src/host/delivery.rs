@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use async_trait::async_trait;
+use hookgate_config::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -37,6 +38,9 @@ pub trait DeliveryHost {
         before: &TenantConfig,
         after: &TenantConfig,
     ) -> BTreeSet<String>;
+
+    /// Compares a tenant's routes with its sources, without loading a plugin or a secret. This method blocks.
+    fn route_coverage(&self, tenant: &TenantConfig) -> RouteCoverage;
 
     /// Returns the latest reading of the queue's depth.
     fn queue(&self) -> QueueStatus;
@@ -124,7 +128,8 @@ pub enum ParkedAction {
 pub struct ParkedRequest {
     /// The tenant's name, or nothing for all tenants.
     pub tenant: String,
-    /// Selects only the events that are parked for one of these destinations alone.
+    /// Selects only the events that are parked for one of these destinations alone. The empty name adds the keys that
+    /// are parked for all destinations because they lack a route.
     pub destinations: Option<Vec<String>>,
     /// Selects only this key.
     pub key: Option<String>,
@@ -212,4 +217,13 @@ pub struct ParkedEvent {
     pub body_base64: Option<String>,
     /// The size in bytes of a body that is in the payload store, and therefore not included.
     pub large_body_bytes: Option<usize>,
+}
+
+/// The result of [`DeliveryHost::route_coverage`].
+#[derive(Default)]
+pub struct RouteCoverage {
+    /// Whether `worker.unmatched` is `skip`.
+    pub skips_by_default: bool,
+    /// One for each source at which an event of an unrouted type would park its key.
+    pub warnings: Vec<Problem>,
 }

@@ -26,6 +26,9 @@ pub struct EventPreview {
     pub routes: Vec<RoutePreview>,
     /// The destinations that the routes select.
     pub destinations: Vec<DestinationPreview>,
+    /// Whether no route matches, and the event would be skipped instead of parked.
+    #[serde(default)]
+    pub skipped: bool,
     /// The reason why there is no preview, such as a payload that is not stored.
     pub error: Option<String>,
 }

@@ -10,7 +10,7 @@ use zeroize::Zeroizing;
 
 use super::destination::DestinationSettings;
 use super::limits::Limits;
-use super::route::RouteSettings;
+use super::route::{RouteSettings, Unmatched};
 use super::secret::{Secret, SecretReference, SecretValues};
 use super::source::SourceSettings;
 use super::to_json;
@@ -23,6 +23,9 @@ pub struct TenantDocument {
     pub(crate) sources: BTreeMap<String, SourceSettings>,
     pub(crate) destinations: BTreeMap<String, DestinationSettings>,
     pub(crate) routes: BTreeMap<String, RouteSettings>,
+    /// Omitted unless it is set, because release 0.3.0 rejects the field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) unmatched: Option<Unmatched>,
     pub(crate) secrets: SecretValues,
 }
 
@@ -63,6 +66,9 @@ impl TenantDocument {
                 .zip(routes)
                 .map(|(n, route)| (n.to_string(), known_fields(route)))
                 .collect(),
+            unmatched: tenant
+                .get("unmatched")
+                .and_then(|value| value.clone().try_into().ok()),
             secrets: SecretValues::default(),
         };
         for secret in document.all_secrets() {
@@ -164,7 +170,10 @@ impl TenantDocument {
             });
         }
         let routes: Vec<_> = copy.routes.values().collect();
-        let section = json!({ "limits": copy.limits, "sources": copy.sources, "destinations": copy.destinations, "routes": routes });
+        let section = json!({
+            "limits": copy.limits, "sources": copy.sources, "destinations": copy.destinations, "routes": routes,
+            "unmatched": copy.unmatched,
+        });
         TenantConfig {
             name: name.to_owned(),
             route_names: self.routes.keys().cloned().collect(),

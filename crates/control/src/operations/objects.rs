@@ -168,6 +168,7 @@ fn check_size(value: &Value, path: &KeyPath) -> ApiResult<()> {
         Some("allow_from") => (512, 64),
         Some("client_certificate") => (32, 32 << 10),
         Some("template") if path.keys().get(1).is_some_and(|key| key == "body") => (32, 16 << 10),
+        Some("source" | "type") => (100, 4096),
         Some("transform_options") => (256, 4096),
         _ => (32, 4096),
     };

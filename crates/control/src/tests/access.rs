@@ -24,6 +24,8 @@ const RULES: &str = "
     get tenants/{tenant}/destinations/{name} vo
     put tenants/{tenant}/destinations/{name} o
     delete tenants/{tenant}/destinations/{name} o
+    get tenants/{tenant}/routing vo
+    put tenants/{tenant}/routing o
     get tenants/{tenant}/routes vo
     get tenants/{tenant}/routes/{name} vo
     put tenants/{tenant}/routes/{name} o

@@ -168,6 +168,10 @@ impl DeliveryHost for TestHost {
         [format!("{}/app", after.name)].into()
     }
 
+    fn route_coverage(&self, _: &TenantConfig) -> RouteCoverage {
+        RouteCoverage::default()
+    }
+
     fn queue(&self) -> QueueStatus {
         QueueStatus::default()
     }

@@ -121,7 +121,11 @@ impl<'a> Batch<'a> {
         };
         if !step.destination.is_empty() || next == State::Rerouted {
             self.routed.insert(event);
-            if !self.dropped.contains(&event) {
+            if self
+                .states
+                .get(&(event, ""))
+                .is_some_and(|(state, _)| !state.is_final())
+            {
                 self.states.remove(&(event, ""));
             }
             if step.destination.is_empty() {
@@ -207,7 +211,7 @@ impl<'a> Batch<'a> {
                     terms.collect(),
                 ),
                 (
-                    "DELETE FROM {states} WHERE event {key} AND destination = '' AND state <> 'dropped'",
+                    "DELETE FROM {states} WHERE event {key} AND destination = '' AND state NOT IN ('dropped', 'filtered')",
                     routed.collect(),
                 ),
                 (UPSERT_STATE, states.collect()),

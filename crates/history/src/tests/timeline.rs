@@ -73,6 +73,17 @@ contract! {
         assert_eq!(found[0].event.as_ref().unwrap().state, State::Delivered);
     }
 
+    fn an_event_that_is_filtered_for_all_destinations_stays_so(site) {
+        let mut store = site.store();
+        for (id, at, batch) in [("a", 0, 1), ("b", 10, 3)] {
+            let event = Sample::new(id, at);
+            for records in [event.record(), event.step(1, StepKind::Filtered, "", ""), event.step(2, StepKind::Rerouted, "", "")].chunks(batch) {
+                store.write(records).unwrap();
+            }
+            assert_eq!(timelines(&mut store, id)[0].event.as_ref().unwrap().state, State::Filtered);
+        }
+    }
+
     fn bodies_are_stored_exactly_unless_the_message_says_otherwise(site) {
         let (mut store, mut random) = (site.store(), fastrand::Rng::with_seed(1));
         let large = std::iter::repeat_with(|| random.u8(..)).take(700_000).collect();

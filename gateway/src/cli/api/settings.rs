@@ -133,6 +133,11 @@ impl<'a> Schema<'a> {
                     "the value is not JSON: {error}\nhint: put a string in double quotes"
                 )),
             },
+            "Patterns" if text.contains(',') => Ok(text
+                .split(',')
+                .map(str::trim)
+                .filter(|item| !item.is_empty())
+                .collect()),
             "NumberOrText" => Ok(number().unwrap_or_else(|_| text.into())),
             _ if self.has_type("array") => {
                 let items = text

@@ -1,4 +1,4 @@
-//! `hookgate tenants`: creates, lists, pauses and deletes tenants, and sets their limits.
+//! `hookgate tenants`: creates, lists, pauses and deletes tenants, and sets their limits and routing.
 
 use std::io::Write;
 
@@ -36,6 +36,13 @@ pub enum TenantsCommand {
     },
     /// Print a tenant's own limits, or change them
     Limits {
+        #[command(flatten)]
+        named: NamedTenant,
+        #[command(flatten)]
+        settings: SettingsArgs,
+    },
+    /// Print what becomes of a tenant's events whose type has no route, or set it with unmatched=skip or unmatched=park
+    Routing {
         #[command(flatten)]
         named: NamedTenant,
         #[command(flatten)]
@@ -104,6 +111,24 @@ impl ApiCommand for TenantsCommand {
                 let (client, path) = locate(named)?;
                 let body = client.call(Method::DELETE, &path, &Value::Null)?;
                 client.print(&body, out, |out| print_state(&body, out))
+            }
+            Self::Routing { named, settings } => {
+                let (client, path) = locate(named)?;
+                let path = format!("{path}/routing");
+                let body = if settings.is_empty() {
+                    client.get(&path)?
+                } else {
+                    update(&client, &path, "RoutingSettings", settings)?
+                };
+                client.print(&body, out, |out| {
+                    print::fields("", &body["settings"], out)?;
+                    writeln!(
+                        out,
+                        "the default of unmatched is {}",
+                        print::text(&body["defaults"]["unmatched"])
+                    )?;
+                    print::warnings(&body, err)
+                })
             }
             Self::Limits { named, settings } => {
                 let (client, path) = locate(named)?;

@@ -75,7 +75,12 @@ pub(super) fn write(preview: &EventPreview, tenant: &str, out: &mut dyn Write) -
         &rows,
         out,
     )?;
-    if preview.destinations.is_empty() {
+    if preview.skipped {
+        writeln!(
+            out,
+            "\nno route matches this type, so the event would be skipped"
+        )?;
+    } else if preview.destinations.is_empty() {
         writeln!(out, "\nno destination would get this event")?;
     }
     preview

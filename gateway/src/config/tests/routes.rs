@@ -144,6 +144,73 @@ fn a_source_without_a_route_or_without_a_needed_signature_is_a_warning() {
 }
 
 #[test]
+fn each_mistaken_pattern_of_a_route_is_a_warning() {
+    for (keys, part) in [
+        (
+            "type = 'github.push, github.ping'",
+            r#"["github.push", "github.ping"]"#,
+        ),
+        ("type = 'github.push github.ping'", "as a list"),
+        ("type = 'github.push|github.ping'", "as a list"),
+        ("source = 'github,stripe'", "as a list"),
+        ("type = 'github.{push,ping}'", "only wildcard"),
+        ("type = 'github.push '", "write \"github.push\""),
+        ("type = 'GitHub.push'", "lower case"),
+        ("type = 'github.'", "write \"github.*\""),
+        ("type = []", "at least one"),
+        ("type = ['github.push', 'invoice.paid']", "`invoice.paid`"),
+        (
+            "type = ['github.push', 'hookgate.nothing']",
+            "`hookgate.nothing`",
+        ),
+        ("source = ['github', 'shopify']", "`shopify`"),
+    ] {
+        assert_only(
+            &format!("[[routes]]\n{keys}\nto = ['audit']"),
+            Severity::Warning,
+            &[part, "can never match"],
+        );
+    }
+    assert_only(
+        "[[routes]]\ntype = 1\nto = []",
+        Severity::Error,
+        &["a string or a list of strings"],
+    );
+}
+
+#[test]
+fn a_source_whose_other_types_would_be_parked_is_a_warning() {
+    const SKIP: &str = "[worker]\nunmatched = 'skip'\n";
+    const OWN: &str = "[[tenants.new.routes]]\ntype = 'github.push'\nto = ['audit']\n";
+    const GLOBAL: &str = "[[routes]]\ntype = 'github.push'\nto = ['audit']\n";
+    const ALERTS: &str = "[tenants.new.destinations.alerts]\nurl = 'https://new.example'\n\
+        [[tenants.new.routes]]\ntype = 'hookgate.*'\nto = ['alerts']\n";
+    for (sections, is_parked) in [
+        (&[OWN][..], true),
+        (&[OWN, "[[routes]]\ntype = 'github.*'\nto = []\n"], false),
+        (&[SKIP, OWN], false),
+        (&["unmatched = 'skip'\n", OWN], false),
+        (&["unmatched = 'park'\n", SKIP, OWN], true),
+        (&[SKIP, GLOBAL], false),
+        (&[SKIP, GLOBAL, ALERTS], true),
+    ] {
+        let text = format!(
+            "[tenants.new]\nsources.code.plugin = 'github'\n{}",
+            sections.concat()
+        );
+        if is_parked {
+            assert_only(
+                &text,
+                Severity::Warning,
+                &["`code` has routes for only some"],
+            );
+        } else {
+            assert_eq!(report(&text).iter().count(), 0, "{text}");
+        }
+    }
+}
+
+#[test]
 fn a_tenants_destination_gets_no_events_of_other_tenants() {
     for (more, message) in [
         (

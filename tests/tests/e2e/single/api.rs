@@ -9,6 +9,7 @@ mod plugins;
 mod route_preview;
 mod schema;
 mod states;
+mod unmatched;
 
 use std::net::SocketAddr;
 

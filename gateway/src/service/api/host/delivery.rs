@@ -15,8 +15,8 @@ use hookgate_consumer::parking::command::{Command, CommandKind, KeyFilter, Row};
 use hookgate_consumer::parking::{self, KeyState, ParkingError};
 use hookgate_control::{
     DeliveryError, DeliveryHost, DestinationStatus, EventPreview, ParkedAction, ParkedEvent,
-    ParkedKey, ParkedPage, ParkedRequest, PreviewInput, QueueStatus, SkippedItem, TenantConfig,
-    TestResult, Timestamp,
+    ParkedKey, ParkedPage, ParkedRequest, PreviewInput, QueueStatus, RouteCoverage, SkippedItem,
+    TenantConfig, TestResult, Timestamp,
 };
 use hookgate_process::clock::millis;
 
@@ -166,6 +166,14 @@ impl DeliveryHost for TenantHost {
             .active
             .loaded
             .destinations_losing_routes(before, after)
+    }
+
+    fn route_coverage(&self, tenant: &TenantConfig) -> RouteCoverage {
+        self.context
+            .load_full()
+            .active
+            .loaded
+            .route_coverage(tenant)
     }
 
     fn queue(&self) -> QueueStatus {

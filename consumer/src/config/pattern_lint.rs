@@ -1,0 +1,139 @@
+//! Warns of a route's patterns that cannot match, whichever sources exist.
+
+use hookgate_config::problem::KeyPath;
+
+use super::loader::Loader;
+use crate::notify::notification::NotificationKind;
+use crate::route::{LIST_SEPARATOR, NOTIFICATION_PREFIX, Route, SYSTEM, fits};
+
+const EMPTY: &str = "give at least one pattern, or leave the setting out to match everything";
+
+pub(super) fn check(route: &Route, is_owned: bool, at: &KeyPath, loader: &mut Loader<'_>) {
+    let mut warn = |key: &str, list: &str, reason: &str, hint_for: fn(&str) -> Option<String>| {
+        for pattern in list.split(LIST_SEPARATOR) {
+            if let Some(hint) = hint_for(pattern) {
+                loader.warn(
+                    at.then(key),
+                    format!("{}\nhint: {hint}", never_matches(list, pattern, reason)),
+                );
+            }
+        }
+    };
+    if !is_owned {
+        warn(
+            "tenant",
+            &route.tenant,
+            "no tenant can have such a name",
+            impossible_name,
+        );
+    }
+    warn(
+        "source",
+        &route.source,
+        "no source can have such a name",
+        |pattern| list_hint(pattern).or_else(|| impossible_name(pattern)),
+    );
+    warn(
+        "type",
+        &route.kind,
+        "no source has such a type",
+        impossible_type,
+    );
+    warn(
+        "type",
+        &route.kind,
+        "no notification has such a type",
+        impossible_notification,
+    );
+    if route.names_notifications() && !route.names_source(SYSTEM) {
+        loader.warn(at.then("source"), "this route matches no notification\nhint: remove this key, and compare `body.source` in `when`");
+    }
+}
+
+/// Returns the warning about one of the patterns in `list`.
+pub(super) fn never_matches(list: &str, pattern: &str, reason: &str) -> String {
+    if list == pattern {
+        format!("this route can never match, because {reason}")
+    } else {
+        format!(
+            "the pattern `{}` can never match, because {reason}",
+            pattern.escape_debug()
+        )
+    }
+}
+
+/// Returns a hint if a string was meant as a list.
+fn list_hint(pattern: &str) -> Option<String> {
+    if pattern.is_empty() {
+        return Some(EMPTY.into());
+    }
+    let items = pattern
+        .split([',', ';', '|', ' '])
+        .map(|item| item.trim_matches(['[', ']', '"', '\'']));
+    let items: Vec<_> = items.filter(|item| !item.is_empty()).collect();
+    (items.len() > 1 || pattern.starts_with('['))
+        .then(|| format!("write several patterns as a list, such as {items:?}"))
+}
+
+fn impossible_notification(pattern: &str) -> Option<String> {
+    let types = NotificationKind::TYPES;
+    (pattern.starts_with(NOTIFICATION_PREFIX) && !types.iter().any(|kind| fits(pattern, kind)))
+        .then(|| {
+            list_hint(pattern).unwrap_or_else(|| format!("the types are {}", types.join(", ")))
+        })
+}
+
+/// Returns a hint if a pattern for providers' types is a mistake.
+pub(super) fn impossible_type(pattern: &str) -> Option<String> {
+    // Some providers have spaces in their types, as in `Order Created`.
+    let has_several_types = pattern.split(' ').filter(|word| word.contains('.')).count() > 1;
+    let plugin = pattern.split(['.', '*']).next().unwrap_or_default();
+    if pattern.starts_with(NOTIFICATION_PREFIX) {
+        None
+    } else if pattern.contains(['?', '{', '^', '$', '\\', '%', '!'])
+        || [".+", ".(", ".[", "..*"]
+            .iter()
+            .any(|part| pattern.contains(part))
+    {
+        Some(
+            "`*` is the only wildcard; use a list for several types, or a filter to exclude some"
+                .into(),
+        )
+    } else if pattern.is_empty() || pattern.contains([',', ';', '|', '"']) || has_several_types {
+        list_hint(pattern).or_else(|| Some("remove the punctuation".into()))
+    } else if pattern.trim() != pattern {
+        Some(format!("write {:?}", pattern.trim()))
+    } else if pattern.ends_with('.') {
+        Some(format!("write \"{}*\"", pattern.escape_debug()))
+    } else if plugin == pattern || plugin.contains(char::is_uppercase) || pattern.starts_with('.') {
+        Some(
+            "a type starts with the plugin's name in lower case and a dot, as in \"github.*\""
+                .into(),
+        )
+    } else {
+        None
+    }
+}
+
+/// Returns a hint if no tenant or source can have a name that matches `pattern`.
+pub(super) fn impossible_name(pattern: &str) -> Option<String> {
+    let is_possible = |pattern: &str| {
+        let is_allowed =
+            |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-' || c == '*';
+        !pattern.is_empty() && pattern.chars().all(is_allowed)
+    };
+    if is_possible(pattern) || pattern == SYSTEM {
+        return None;
+    }
+    let cleaned = pattern.trim().trim_matches('/').to_ascii_lowercase();
+    Some(match cleaned.split_once('/') {
+        None if is_possible(&cleaned) => format!("write \"{cleaned}\""),
+        Some((tenant, source)) if is_possible(tenant) && is_possible(source) => {
+            format!(
+                "the tenant \"{tenant}\" and the source \"{source}\" have separate keys, `tenant` and `source`"
+            )
+        }
+        _ => "names have only lower-case letters, digits and hyphens, and `*` is the only wildcard"
+            .into(),
+    })
+}

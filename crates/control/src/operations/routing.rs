@@ -1,0 +1,87 @@
+//! Reads and changes the handling of a tenant's events whose type has no route.
+
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use super::Control;
+use super::call::{Call, ManagedBy, Outcome, etag};
+use super::tenants::Edit;
+use crate::model::document::TenantDocument;
+use crate::model::route::{RoutingSettings, Unmatched};
+use crate::problem::{ApiResult, Finding};
+use crate::store::audit::AuditRecord;
+
+/// The routing settings of a tenant.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct TenantRouting {
+    settings: RoutingSettings,
+    /// The values that apply where the tenant has none.
+    defaults: RoutingSettings,
+    /// One for each source at which an event of an unrouted type would park its key.
+    pub warnings: Vec<Finding>,
+}
+
+impl TenantRouting {
+    fn into_outcome(self, managed_by: ManagedBy) -> Outcome<Self> {
+        Outcome {
+            etag: etag(&self.settings),
+            ..Outcome::of(self, managed_by)
+        }
+    }
+}
+
+fn settings_of(document: &TenantDocument) -> RoutingSettings {
+    RoutingSettings {
+        unmatched: document.unmatched,
+    }
+}
+
+impl Control {
+    pub(super) fn routing_of(&self, tenant: &str, document: &TenantDocument) -> TenantRouting {
+        let coverage = self.host.route_coverage(&document.to_config(tenant));
+        let default = if coverage.skips_by_default {
+            Unmatched::Skip
+        } else {
+            Unmatched::Park
+        };
+        let warnings = coverage.warnings.into_iter().map(|problem| Finding {
+            field: String::new(),
+            ..problem.into()
+        });
+        TenantRouting {
+            settings: settings_of(document),
+            defaults: RoutingSettings {
+                unmatched: Some(default),
+            },
+            warnings: warnings.collect(),
+        }
+    }
+
+    pub fn get_routing(&self, tenant: &str) -> ApiResult<Outcome<TenantRouting>> {
+        let (document, managed_by) = self.document(tenant)?;
+        Ok(self.routing_of(tenant, &document).into_outcome(managed_by))
+    }
+
+    pub fn put_routing(
+        &self,
+        call: &Call,
+        tenant: &str,
+        settings: RoutingSettings,
+    ) -> ApiResult<Outcome<TenantRouting>> {
+        self.edit(call, tenant, |document| {
+            call.check(Some(&settings_of(document)))?;
+            document.unmatched = settings.unmatched;
+            let object = format!("tenants/{tenant}/routing");
+            Ok(Edit {
+                outcome: self
+                    .routing_of(tenant, document)
+                    .into_outcome(ManagedBy::Api),
+                audit: AuditRecord {
+                    fields: vec!["unmatched".into()],
+                    ..self.audit(&call.actor, "update", Some(tenant), object)
+                },
+                checked: None,
+            })
+        })
+    }
+}

@@ -1,0 +1,124 @@
+//! Tests events whose type has no route.
+
+use super::*;
+
+/// Sends an order whose type is its id. All orders have the same key.
+async fn send_typed(gateway: &Gateway, id: &str) {
+    let order = world::order("acme/orders", SECRET, id, "customer", id);
+    assert_eq!(status_of(gateway, &order).await, 202);
+}
+
+/// Creates a tenant whose orders have types, and which subscribes to parked keys.
+async fn onboard(client: Client, application: &Application, alerts: &Application) {
+    client.onboard("acme", application).await;
+    let mut source = orders();
+    source["options"]["type"] = "json:/note".into();
+    client
+        .expect("PUT tenants/acme/sources/orders", source, 200)
+        .await;
+    client
+        .create("acme/destinations/alerts", destination(alerts))
+        .await;
+    client
+        .create(
+            "acme/routes/alerts",
+            json!({ "type": "hookgate.key.*", "to": ["alerts"] }),
+        )
+        .await;
+}
+
+#[tokio::test]
+async fn a_tenant_is_warned_and_notified_of_unrouted_types_and_repairs_their_keys() {
+    let application = Application::start().await;
+    let alerts = Application::start().await;
+    let operator = Application::start().await;
+    let site = site_with(&format!(
+        "[history]\n{}type = 'hookgate.*'\n",
+        global(&operator)
+    ));
+    let gateway = site.serve().await;
+    let client = Client::of(&gateway);
+    onboard(client, &application, &alerts).await;
+    let token = json!({ "name": "acme", "role": "tenant", "tenant": "acme" });
+    let token = client.expect("POST tokens", token, 201).await;
+    let call = async |line: &str, body: Value| {
+        let line = line.replace(' ', " tenants/acme/");
+        client
+            .send(
+                token["secret"].as_str().unwrap(),
+                &line,
+                body.to_string().into(),
+                200,
+            )
+            .await
+    };
+    let change =
+        async |action: &str| call("POST parked", json!({ "action": action, "filter": {} })).await;
+
+    let route = call(
+        "PUT routes/all",
+        json!({ "type": ["hmac.paid", "hmac.sent"], "to": ["app"] }),
+    )
+    .await;
+    assert_contains(
+        &route["warnings"].to_string(),
+        "`orders` has routes for only some",
+    );
+    send_typed(&gateway, "ping").await;
+    send_typed(&gateway, "paid").await;
+    until(
+        "the tenant sees the key, and both are notified",
+        async || {
+            call("GET parked", json!({})).await["items"][0]["count"] == 2
+                && alerts.mock.calls() > 0
+                && operator.mock.calls() > 0
+        },
+    )
+    .await;
+    for action in ["drop", "skip", "stop"] {
+        assert_eq!(change(action).await["items"], json!([]), "{action}");
+    }
+
+    let routing = call("PUT routing", json!({ "unmatched": "skip" })).await;
+    assert_eq!(routing["warnings"], json!([]));
+    change("retry").await;
+    application.receives(&["acme paid"]).await;
+    send_typed(&gateway, "viewed").await;
+    dequeued(&gateway).await;
+    client.set_state("acme", "paused").await;
+    send_typed(&gateway, "held").await;
+    send_typed(&gateway, "sent").await;
+    dequeued(&gateway).await;
+    client.set_state("acme", "active").await;
+    application.receives(&["acme paid", "acme sent"]).await;
+    until("the other types are filtered", async || {
+        let events = call("GET events?state=filtered", json!({})).await;
+        events["items"].as_array().unwrap().len() == 3
+    })
+    .await;
+    assert_eq!(
+        call("GET deliveries/ping/preview", json!({})).await["skipped"],
+        true
+    );
+    assert_eq!([alerts.mock.calls(), operator.mock.calls()], [1, 1]);
+}
+
+#[tokio::test]
+async fn a_route_that_has_just_been_saved_applies_before_an_event_is_skipped() {
+    let application = Application::start().await;
+    let tenant = application
+        .tenant("acme", "")
+        .replace("options.id", "options.type = 'json:/note'\noptions.id");
+    let sections =
+        |types: &str| format!("[worker]\nunmatched = 'skip'\n{tenant}type = [{types}]\n");
+    let mut site = Site::new("");
+    site.head = site.head.replace("watch = '0s'", "watch = '1h'");
+    site.configure(&sections("'hmac.paid'"));
+    let gateway = site.serve().await;
+    send_typed(&gateway, "ping").await;
+    send_typed(&gateway, "paid").await;
+    application.receives(&["acme paid"]).await;
+    site.configure(&sections("'hmac.paid', 'hmac.sent'"));
+    send_typed(&gateway, "sent").await;
+    application.receives(&["acme paid", "acme sent"]).await;
+}
