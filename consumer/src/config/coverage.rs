@@ -1,6 +1,6 @@
 //! Compares the routes with the gateway's sources, which only `hookgate.toml` has in the same file.
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use hookgate_config::problem::{KeyPath, Problem, nearest_of_few};
 use hookgate_net::forward::RequestMode;
@@ -19,6 +19,8 @@ pub struct RoutedSource<'a> {
     pub name: &'a str,
     /// The plugin's name, with which the type of each event starts.
     pub plugin: &'a str,
+    /// False if every event has the type `PLUGIN.event`.
+    pub has_types: bool,
     /// Whether messages keep the provider's signature.
     pub keeps_signature: bool,
     /// The source's table in the file.
@@ -29,7 +31,8 @@ pub struct RoutedSource<'a> {
 #[derive(Clone, Default)]
 struct MatchedSources<'a> {
     names: BTreeSet<&'a str>,
-    plugins: BTreeSet<&'a str>,
+    /// The plugins, each with whether any of its sources has types.
+    plugins: BTreeMap<&'a str, bool>,
 }
 
 /// Warns of sources whose events would be parked, routes without a source, and destinations that will miss a signature.
@@ -50,7 +53,7 @@ pub(super) fn check(
         let mut original = None;
         for (position, route) in routes_of(&index, source) {
             matched[position].names.insert(source.name);
-            matched[position].plugins.insert(source.plugin);
+            *matched[position].plugins.entry(source.plugin).or_default() |= source.has_types;
             if route.kinds().any(|kind| can_match(kind, source.plugin)) {
                 is_routed = true;
                 original = original.or(route.to.iter().find(|name| originals.contains(*name)));
@@ -181,8 +184,20 @@ fn unused_patterns(
 impl MatchedSources<'_> {
     /// Returns a hint if there are sources, and `pattern` matches none of their types.
     fn type_hint(&self, pattern: &str) -> Option<String> {
-        let first = self.plugins.first()?;
-        let is_used = self.plugins.iter().any(|plugin| can_match(pattern, plugin));
-        (!is_used).then(|| format!("a type starts with the plugin's name, as in \"{first}.*\""))
+        let first = self.plugins.keys().next()?;
+        let mut hint = format!("a type starts with the plugin's name, as in \"{first}.*\"");
+        for (plugin, has_types) in self
+            .plugins
+            .iter()
+            .filter(|(plugin, _)| can_match(pattern, plugin))
+        {
+            if *has_types || fits(pattern, &format!("{plugin}.event")) {
+                return None;
+            }
+            hint = format!(
+                "every event has the type \"{plugin}.event\", until the source sets the option `type`"
+            );
+        }
+        Some(hint)
     }
 }

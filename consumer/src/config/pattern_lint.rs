@@ -8,6 +8,14 @@ use crate::route::{LIST_SEPARATOR, NOTIFICATION_PREFIX, Route, SYSTEM, fits};
 
 const EMPTY: &str = "give at least one pattern, or leave the setting out to match everything";
 
+/// The GitHub events that always have an action, which the plugin appends to the type.
+const GITHUB_EVENTS_WITH_ACTION: &str = "branch_protection_rule check_run check_suite code_scanning_alert commit_comment \
+    dependabot_alert deploy_key deployment deployment_review deployment_status discussion discussion_comment installation \
+    installation_repositories issue_comment issues label marketplace_purchase member membership merge_group meta milestone \
+    organization package projects_v2 projects_v2_item pull_request pull_request_review pull_request_review_comment \
+    pull_request_review_thread registry_package release repository repository_dispatch secret_scanning_alert \
+    security_advisory sponsorship star team watch workflow_job workflow_run";
+
 pub(super) fn check(route: &Route, is_owned: bool, at: &KeyPath, loader: &mut Loader<'_>) {
     let mut warn = |key: &str, list: &str, reason: &str, hint_for: fn(&str) -> Option<String>| {
         for pattern in list.split(LIST_SEPARATOR) {
@@ -103,6 +111,14 @@ pub(super) fn impossible_type(pattern: &str) -> Option<String> {
         list_hint(pattern).or_else(|| Some("remove the punctuation".into()))
     } else if pattern.trim() != pattern {
         Some(format!("write {:?}", pattern.trim()))
+    } else if let Some(event) = pattern.strip_prefix("github.")
+        && GITHUB_EVENTS_WITH_ACTION
+            .split(' ')
+            .any(|name| name == event)
+    {
+        Some(format!(
+            "this type ends with the event's action, so write \"{pattern}.*\""
+        ))
     } else if pattern.ends_with('.') {
         Some(format!("write \"{}*\"", pattern.escape_debug()))
     } else if plugin == pattern || plugin.contains(char::is_uppercase) || pattern.starts_with('.') {

@@ -134,7 +134,12 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
                 at: done,
             });
         }
-        let failed = never_acknowledged(event, "it came by the dead-letter queue");
+        let lost_routes = self.work.lost_routes(event, &done).await?;
+        if lost_routes.is_none() && mode.is_some() && self.work.skips(event, &done) {
+            return Ok(self.work.skip(event));
+        }
+        let failed = lost_routes
+            .unwrap_or_else(|| never_acknowledged(event, "it came by the dead-letter queue"));
         if let Some(backlog) = self
             .work
             .backlog_worker()

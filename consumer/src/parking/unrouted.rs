@@ -41,13 +41,6 @@ impl FailureRecord {
         self.error.starts_with(NO_ROUTE_START)
     }
 
-    /// Returns whether the event lacks only a route, and is owed to no other destinations than `own`.
-    pub(crate) fn is_unrouted_among(&self, own: &[String]) -> bool {
-        let is_own = |name: &&str| own.iter().any(|own| own == name);
-        (self.has_no_route() && (!self.was_routed() || own.contains(&self.destination)))
-            || (self.awaits_routes() && self.owed_destinations().iter().all(is_own))
-    }
-
     /// Returns whether the event continues by itself when the routes of its destinations return.
     pub(crate) fn awaits_routes(&self) -> bool {
         self.error.starts_with(WITHOUT_ROUTE)
@@ -73,6 +66,19 @@ impl FailureRecord {
 }
 
 impl ParkedEvent {
+    /// Returns whether a tenant with the destinations `own` may see and retry an event that is parked for all destinations.
+    /// The event must have never been routed, or its error must concern only those destinations.
+    pub(crate) fn concerns_only(&self, own: &[String]) -> bool {
+        let is_own = |name: &str| own.iter().any(|own| own == name);
+        self.failed.as_ref().is_some_and(|failed| {
+            if failed.was_routed() {
+                is_own(&failed.destination) && failed.owed_destinations().into_iter().all(is_own)
+            } else {
+                failed.has_no_route() && self.done.is_empty()
+            }
+        })
+    }
+
     /// See [`FailureRecord::owed_destinations`].
     pub(crate) fn owed_destinations(&self) -> Vec<&str> {
         self.failed

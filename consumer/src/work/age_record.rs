@@ -29,18 +29,6 @@ pub(super) fn key(effect: &str) -> String {
     format!("failing:{effect}")
 }
 
-/// Returns the destination at which an event has been failing, if it has a record.
-pub(super) async fn destination(
-    parking: &impl Parking,
-    effect: &str,
-) -> Result<Option<String>, ParkingError> {
-    let record = parking.done(&key(effect)).await?;
-    let stored = record
-        .first()
-        .and_then(|text| serde_json::from_str::<StoredAge>(text).ok());
-    Ok(stored.map(|stored| stored.destination))
-}
-
 /// The stored age of one event at one destination.
 pub(super) struct AgeRecord<'a, P> {
     parking: &'a P,

@@ -7,7 +7,9 @@ use super::attempts::Origin;
 use super::backlog::dispatch::{DispatchMode, DispatchProgress};
 use super::backlog::patience::PendingMessages;
 use super::delivery::{DeliveryResult, done_label};
-use super::{LOG_TARGET, Processor, WorkError, WorkLease, WorkOutcome, age_record, park};
+use super::{
+    LOG_TARGET, Processor, WorkError, WorkLease, WorkOutcome, age_record, park, unmatched,
+};
 use crate::clock::wall_ms;
 use crate::destination::Deliver;
 use crate::event::Event;
@@ -32,16 +34,13 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
             return Ok(WorkOutcome::Parked);
         };
         let mut was_noted = !lookup.done.is_empty();
-        if (self.refresh.get().is_some()
+        let needs_check = self.refresh.get().is_some()
             || was_noted
             || !lookup.records.is_empty()
-            || !self.has_route(event))
-            && let Some(at) = Box::pin(self.hold_or_discard(event, &lookup, true, hold)).await?
+            || !self.has_route(event);
+        if needs_check && let Some(outcome) = Box::pin(self.set_aside(event, &lookup, hold)).await?
         {
-            return Ok(self.held_or_discarded(at, was_noted));
-        }
-        if self.skips(event, &lookup.done) {
-            return Box::pin(self.skip_message(event, &**hold)).await;
+            return Ok(outcome);
         }
         let origin = if event.receives > 1 {
             Origin::Redelivery
@@ -77,7 +76,11 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         }
         let delivered = match last_receive {
             Some(failed) if !is_finished(&lookup.done) => DeliveryResult::Dead(failed, lookup.done),
-            _ => Box::pin(self.deliver(event, lookup.done, Vec::new(), origin, &**hold)).await?,
+            _ => {
+                let delivery =
+                    Box::pin(self.deliver(event, lookup.done, Vec::new(), origin, &**hold));
+                Box::pin(self.with_owed_record(event, &**hold, delivery)).await?
+            }
         };
         match delivered {
             DeliveryResult::Done {
@@ -97,15 +100,33 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         }
     }
 
-    /// Counts an event that is in its tenant's backlog, or was discarded if `at` is empty.
-    fn held_or_discarded(&self, at: Vec<String>, was_noted: bool) -> WorkOutcome {
+    /// Parks, holds, discards or skips an event that is not to be routed now.
+    async fn set_aside<H: WorkLease + Send + 'static>(
+        self: &Arc<Self>,
+        event: &Event,
+        lookup: &KeyLookup,
+        hold: &Arc<H>,
+    ) -> Result<Option<WorkOutcome>, WorkError> {
+        let done = &lookup.done;
+        let read = || self.lost_routes(event, done);
+        if event.receives > 1
+            && !self.has_route(event)
+            && let Some(failed) = self.insist(event.group(), &**hold, read).await?
+        {
+            return Box::pin(self.park_for_all(event, failed, done.clone(), &**hold))
+                .await
+                .map(Some);
+        }
+        let Some(at) = self.hold_or_discard(event, lookup, hold).await? else {
+            return Ok(self.skips(event, done).then(|| self.skip(event)));
+        };
         let is_held = !at.is_empty();
         self.telemetry
             .event(if is_held { "backlogged" } else { "dropped" });
-        WorkOutcome::Done {
-            is_noted: was_noted || is_held,
+        Ok(Some(WorkOutcome::Done {
+            is_noted: is_held || !done.is_empty(),
             at,
-        }
+        }))
     }
 
     /// Counts an event that has reached its destinations, or their backlogs.
@@ -194,7 +215,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         Ok(true)
     }
 
-    pub(super) async fn park_for_all(
+    async fn park_for_all(
         &self,
         event: &Event,
         failed: FailureRecord,
@@ -241,8 +262,10 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
             (WorkOutcome::Parked, _) if is_deleted => {
                 let acknowledged = parking.acknowledged(&self.placed(event)).await;
                 match event.receives {
-                    // An event that is parked without an attempt may have a stored age from an earlier receive.
-                    2.. => acknowledged.and(parking.forget(&age_record::key(known_by)).await),
+                    // An event that is parked without an attempt may have records from an earlier receive.
+                    2.. => acknowledged
+                        .and(parking.forget(&age_record::key(known_by)).await)
+                        .and(parking.forget(&unmatched::record_key(event)).await),
                     _ => acknowledged,
                 }
             }

@@ -10,14 +10,16 @@ use hookgate_payloads::PayloadError;
 use super::attempts::Origin;
 use super::backlog::dispatch::DispatchMode;
 use super::delivery::{DeliveryResult, unattempted};
+use super::tenants::has_been_held;
 use super::{Processor, WorkError, WorkLease, report_failed_again};
 use crate::destination::Deliver;
 use crate::event::Event;
 use crate::failpoint;
 use crate::parking::backlog::key::AddReason;
-use crate::parking::backlog::record::RetryRate;
+use crate::parking::backlog::record::{KeyRecord, RetryRate};
 use crate::parking::{FailureRecord, ParkedEvent, Parking, is_finished};
 use crate::routing::changes::without;
+use crate::routing::tenant::TenantMode;
 
 impl<D: Deliver, P: Parking> Processor<D, P> {
     /// Retries a parked event. Returns whether to continue with the key's next event.
@@ -41,13 +43,21 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
             .failed
             .as_ref()
             .is_some_and(FailureRecord::was_routed);
-        // A held event is routed again when it is released, which would leave out a destination without a route.
-        let may_move = !was_routed;
-        if let Some(at) = Box::pin(self.hold_or_discard(event, &lookup, may_move, hold)).await? {
+        if was_routed && !has_been_held(event, &lookup.done) && !is_finished(&lookup.done) {
+            // A held event is routed again when it is released, which would leave out a destination without a route. The key
+            // therefore stays marked for retry instead.
+            match self.tenant_mode(event, None).await {
+                Some(TenantMode::Deliver) if !lookup.records.iter().any(KeyRecord::is_held) => {}
+                Some(TenantMode::Discard) => {
+                    return self.unpark(&parked, &[], false, &**hold).await;
+                }
+                Some(TenantMode::Deliver | TenantMode::Hold) | None => return Ok(false),
+            }
+        } else if let Some(at) = Box::pin(self.hold_or_discard(event, &lookup, hold)).await? {
             return self.unpark(&parked, &at, false, &**hold).await;
         }
         if !was_routed && self.skips(event, &lookup.done) {
-            self.record_skip(event);
+            self.skip(event);
             return self.unpark(&parked, &[], true, &**hold).await;
         }
         let owed = self.still_owed(&parked, &lookup.done, rate);

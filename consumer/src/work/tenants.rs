@@ -65,7 +65,11 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
                 known.version < version || (known.mode == TenantMode::Deliver && would_park())
             })
         });
-        if is_doubtful && !refresh(tenant.to_owned()).await {
+        // An outage of the control store must not block keys. The routes with which the event was accepted then suffice to skip it.
+        if is_doubtful
+            && !refresh(tenant.to_owned()).await
+            && !(backlog.is_none_or(|name| name == held_backlog(tenant)) && self.skips(event, &[]))
+        {
             return None;
         }
         self.known_mode(tenant, version)
@@ -89,18 +93,17 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
     }
 
     /// Returns `None` if an event can be routed now. Otherwise holds or discards it, and returns its new progress, which is
-    /// empty if it was discarded. While the backlog is off, or without `may_move`, a held event waits here.
+    /// empty if it was discarded. While the backlog is off, a held event waits here.
     pub(super) async fn hold_or_discard<H: WorkLease + Send + 'static>(
         self: &Arc<Self>,
         event: &Event,
         lookup: &KeyLookup,
-        may_move: bool,
         hold: &Arc<H>,
     ) -> Result<Option<Vec<String>>, WorkError> {
         if has_been_held(event, &lookup.done) {
             return Ok(Some(lookup.done.clone()));
         }
-        let follows_held = may_move && lookup.records.iter().any(KeyRecord::is_held);
+        let follows_held = lookup.records.iter().any(KeyRecord::is_held);
         while !is_finished(&lookup.done) {
             match self.tenant_mode(event, None).await {
                 Some(TenantMode::Deliver) if !follows_held => break,
@@ -109,7 +112,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
             }
             if let Some(worker) = self
                 .backlog_worker()
-                .filter(|_| follows_held || (may_move && self.is_backlog_enabled()))
+                .filter(|_| follows_held || self.is_backlog_enabled())
             {
                 let mode = DispatchMode::Held(held_backlog(source_of(event).0));
                 let progress = Box::pin(worker.dispatch(event, lookup, &mode, hold)).await?;

@@ -1,5 +1,6 @@
 //! Passes the worker's sections of the file to `hookgate-consumer`, and connects them with the sources and the queue.
 
+use std::collections::HashMap;
 use std::mem::take;
 use std::path::Path;
 use std::sync::Arc;
@@ -17,6 +18,7 @@ use super::problem::{KeyPath, Problem, Problems};
 use super::secret::{Environment, SecretRef};
 use super::settings::{QueueSettings, Settings, SourceSettings, WorkerQueue, WorkerSettings};
 use super::{Config, LoadedConfig};
+use crate::providers::registry::Registry;
 use crate::providers::transforms;
 use crate::queue::consume::QueueId;
 
@@ -97,6 +99,15 @@ impl WorkerQueue {
     }
 }
 
+/// Returns whether the events of a built-in provider have a type only if the source says where it is.
+fn needs_type_option(registry: &Registry, plugin: &str) -> bool {
+    let mut options = registry
+        .manifest(plugin)
+        .into_iter()
+        .flat_map(|manifest| manifest.options);
+    options.any(|option| option.name == "type" && option.default.is_none())
+}
+
 /// Returns the sources to compare with the routes. After an error there are none, because sources or routes may be missing,
 /// and warnings about them would only be consequences.
 pub(super) fn routed<'a>(
@@ -104,10 +115,16 @@ pub(super) fn routed<'a>(
     problems: &Problems,
 ) -> Vec<RoutedSource<'a>> {
     let sources = if problems.has_errors() { &[] } else { sources };
+    let registry = Registry::default();
+    let mut known = HashMap::new();
     let routed = sources.iter().map(|source| RoutedSource {
         tenant: source.tenant.as_str(),
         name: source.name.as_str(),
         plugin: &source.plugin,
+        has_types: source.options.contains_key("type")
+            || !*known
+                .entry(&source.plugin)
+                .or_insert_with(|| needs_type_option(&registry, &source.plugin)),
         keeps_signature: source.keep_signature,
         at: source.path(),
     });

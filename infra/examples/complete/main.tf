@@ -83,7 +83,7 @@ module "hookgate" {
     routes = [
       { source = "stripe", to = ["billing"] },
       { tenant = "acme", source = "github", types = ["github.push", "github.release*"], to = ["builds"] },
-      { source = "git*", to = [] },
+      { source = "gitea", to = [] },
     ]
   }
 

@@ -20,7 +20,7 @@ pub(crate) enum ParkedScope<'a> {
     /// The events that are parked for this destination alone.
     Destination(&'a str),
     /// The keys that start with `prefix`. With `destinations`, only the events that are parked for one of them alone.
-    /// The empty name adds the keys that are parked for all destinations because they lack a route.
+    /// The empty name adds the keys that are parked for all destinations and concern only these.
     Range {
         prefix: &'a str,
         destinations: Option<&'a [String]>,
@@ -127,9 +127,7 @@ impl<'a> ParkedKeys<'a> {
                     .await?
                     .into_iter()
                     .next();
-                Ok(first
-                    .and_then(|first| first.failed)
-                    .is_some_and(|failed| failed.is_unrouted_among(own)))
+                Ok(first.is_some_and(|first| first.concerns_only(own)))
             }
             ParkedScope::Range {
                 destinations: Some(_),

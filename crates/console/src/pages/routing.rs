@@ -47,7 +47,7 @@ fn patterns(setting: &Value) -> Vec<&str> {
 }
 
 fn row(visit: &Visit, route: &TenantObject, can_edit: bool) -> Markup {
-    let pattern = |setting: &Value| html! { @if setting.is_null() { span.muted { "Any" } } @else { code { bdi { (patterns(setting).join(", ")) } } } };
+    let pattern = |setting: &Value| html! { @if setting.is_null() { span.muted { "Any" } } @else { @for pattern in patterns(setting) { code { bdi { (pattern) } } " " } } };
     html! {
         tr {
             td { @if can_edit { a href=(visit.link(&format!("/routes/{}/edit", segment(&route.name)))) { (route.name) } } @else { (route.name) } }
@@ -194,10 +194,17 @@ impl ObjectForm for RouteForm {
 
     fn finish(settings: &mut Value) -> Result<()> {
         for key in PATTERNS {
+            // The text may be a pasted JSON list, or a stored string with commas.
+            let items = patterns(&settings[key])
+                .into_iter()
+                .flat_map(|text| text.split(','));
+            let items = items.map(|item| item.trim_matches([' ', '[', ']', '"', '\'']));
             // Release 0.3.0 can load a tenant only if it has no lists.
-            if let [single] = patterns(&settings[key])[..] {
-                settings[key] = json!(single);
-            }
+            settings[key] = match &items.collect::<Vec<_>>()[..] {
+                [] => continue,
+                [single] => json!(single),
+                list => json!(list),
+            };
         }
         if let Some(fields) = settings.as_object_mut() {
             fields.remove("unmatched");

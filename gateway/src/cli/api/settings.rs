@@ -133,6 +133,7 @@ impl<'a> Schema<'a> {
                     "the value is not JSON: {error}\nhint: put a string in double quotes"
                 )),
             },
+            "Patterns" if text.starts_with('[') => serde_json::from_str(text).map_err(|_| "this is not a JSON list\nhint: separate the patterns with commas, without brackets".into()),
             "Patterns" if text.contains(',') => Ok(text
                 .split(',')
                 .map(str::trim)

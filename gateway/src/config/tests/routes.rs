@@ -157,6 +157,10 @@ fn each_mistaken_pattern_of_a_route_is_a_warning() {
         ("type = 'github.push '", "write \"github.push\""),
         ("type = 'GitHub.push'", "lower case"),
         ("type = 'github.'", "write \"github.*\""),
+        (
+            "type = 'github.pull_request'",
+            "write \"github.pull_request.*\"",
+        ),
         ("type = []", "at least one"),
         ("type = ['github.push', 'invoice.paid']", "`invoice.paid`"),
         (
@@ -175,6 +179,19 @@ fn each_mistaken_pattern_of_a_route_is_a_warning() {
         "[[routes]]\ntype = 1\nto = []",
         Severity::Error,
         &["a string or a list of strings"],
+    );
+}
+
+#[test]
+fn a_route_for_one_type_of_a_source_without_types_is_a_warning() {
+    let text =
+        "[[routes]]\ntype = 'hmac.paid'\nto = []\n[tenants.acme.sources.shop]\nplugin = 'hmac'\n";
+    assert_only(text, Severity::Warning, &["\"hmac.event\""]);
+    assert_eq!(
+        report(&format!("{text}options.type = 'json:/type'"))
+            .iter()
+            .count(),
+        0
     );
 }
 

@@ -1,6 +1,9 @@
 //! Tests which events `unmatched = "skip"` leaves alone. All events have the type `hmac.paid`.
 
 use super::*;
+use crate::route::RouteIndex;
+use crate::routing::ActiveDestinations;
+use crate::routing::tenant::{TenantMode, TenantRouting};
 
 fn only(kind: &str) -> Vec<Route> {
     vec![Route {
@@ -64,25 +67,61 @@ async fn an_event_that_is_owed_outlasts_a_narrowed_route_and_retries() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_redelivered_event_that_has_reached_a_destination_or_failed_there_is_not_skipped() {
-    const AGE: &str = r#"{"destination": "a", "first_at": 1, "age_ms": 1}"#;
-    for (prefix, record, delivered, parked) in [("", "b", 0, 1), ("failing:", AGE, 1, 0)] {
-        let fleet = fleet(only("hmac.sent"), false);
-        let key = {
-            let event = &mut fleet.rig.queue.state().waiting[0];
-            event.receives = 2;
-            format!("{prefix}{}", event.known_by())
+async fn a_redelivered_event_that_has_reached_a_destination_is_not_skipped() {
+    let fleet = fleet(only("hmac.sent"), true);
+    let key = fleet.rig.queue.state().waiting[0].known_by().to_owned();
+    fleet
+        .rig
+        .parking
+        .progress(&key, &["b".into()])
+        .await
+        .unwrap();
+    fleet.during(async |_| sleep(seconds(5)).await).await;
+    assert_eq!(fleet.rig.amount().await.events, 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_event_that_waited_in_the_queue_outlasts_a_restart_with_a_narrowed_route() {
+    let mut fleet = fleet(only("*"), false);
+    fleet.fail("a", &["e0"]);
+    fleet.during(async |_| sleep(seconds(5)).await).await;
+    fleet.destinations["a"].heal();
+    fleet.rig.queue.state().waiting[0].receives = 2;
+    fleet.rig.stop = tokio_util::sync::CancellationToken::new();
+    fleet.first_routes = Some(only("hmac.sent"));
+    fleet.during(async |_| sleep(seconds(5)).await).await;
+    assert_eq!(fleet.seen("a"), ["e0"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn without_the_control_store_only_the_settings_of_an_events_arrival_can_skip_it() {
+    for (known_version, is_skipped) in [(None, false), (Some(4), false), (Some(5), true)] {
+        let fleet = fleet(only("hmac.sent"), true);
+        let event = fleet.rig.queue.state().waiting.remove(0);
+        let story = async |work: &Processor<_, _>| {
+            if let Some(version) = known_version {
+                work.refresh
+                    .get_or_init(|| Box::new(|_| Box::pin(async { false })));
+                let tenant = TenantRouting::new(
+                    version,
+                    TenantMode::Deliver,
+                    ActiveDestinations::default(),
+                    RouteIndex::default(),
+                );
+                work.replace_tenant("acme", Some(tenant));
+            }
+            fleet
+                .rig
+                .queue
+                .send(event.with("\"generation\"", "\"tenant_version\":5,\"generation\""));
+            sleep(seconds(30)).await;
+            let metrics = work.telemetry.encode();
+            assert_eq!(
+                metrics.contains("outcome=\"filtered\"} 1"),
+                is_skipped,
+                "{known_version:?}"
+            );
         };
-        fleet
-            .rig
-            .parking
-            .progress(&key, &[record.into()])
-            .await
-            .unwrap();
-        fleet.during(async |_| sleep(seconds(5)).await).await;
-        assert_eq!(
-            (fleet.seen("a").len(), fleet.rig.amount().await.events),
-            (delivered, parked)
-        );
+        fleet.during(story).await;
     }
 }
