@@ -26,6 +26,7 @@ pub(super) fn run(
     problems.add_all(Vec::from_iter(
         hookgate_trace::problem().map(|what| Problem::warning(KeyPath::new(&[]), what)),
     ));
+    problems.escalate();
     if problems.has_errors() {
         return Err((CONFIG, problems.to_string()));
     }

@@ -29,7 +29,7 @@ pub(super) fn script(
     at: &KeyPath,
     loader: &mut Loader<'_>,
 ) -> Option<Script> {
-    let reads_body = loader.take(at, validate(source, format))?.reads_body;
+    let analysis = loader.take(at, validate(source, format))?;
     let program: Arc<dyn Program> = match file.is_api_tenant {
         true => loader
             .take(at, file.programs.as_ref().ok_or("there is no sandbox"))?
@@ -38,13 +38,25 @@ pub(super) fn script(
     };
     let mut digest = Fingerprint::default();
     digest.write(source.as_bytes());
-    Some(Script {
+    let script = Script {
         program,
         step,
-        reads_body,
+        reads_body: analysis.reads_body,
+        keeps_charset: false,
+        analysis: Arc::new(analysis),
         is_untrusted: file.is_api_tenant,
         digest: digest.finish(),
-    })
+    };
+    if let Some(failure) = script.certain_failure() {
+        loader.warn(at.clone(), failure);
+    }
+    // A filter's warnings are reported with those of its route.
+    if format != Format::Condition {
+        for warning in script.warnings() {
+            loader.warn(at.clone(), warning);
+        }
+    }
+    Some(script)
 }
 
 /// Returns the keys of a destination that change its events.
@@ -188,6 +200,9 @@ fn transform(
         program: loaded.program,
         step: ReshapeStep::Transform,
         reads_body: true,
+        // The items of `split` are UTF-8, whereas other transforms may pass bytes through.
+        keeps_charset: name != "split",
+        analysis: Arc::default(),
         is_untrusted: file.is_api_tenant,
         digest: 0,
     })

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use hookgate_message::{MAX_MESSAGE, Received};
 use hookgate_net::body::{coding, multipart};
 use hookgate_template::program::Item;
-use hookgate_template::{FORM, Input, InputEvent};
+use hookgate_template::{FORM, Input, InputEvent, charset};
 use http::HeaderMap;
 use http::header::{CONTENT_ENCODING, CONTENT_TYPE};
 
@@ -29,10 +29,10 @@ pub(crate) struct InputCache {
 
 impl InputCache {
     /// Returns the input, unless its body is too large for a thread of the async runtime, or cannot be decoded.
-    pub(super) fn small(&self, event: &Received<'_>) -> Option<Input> {
+    pub(super) fn small(&self, event: &Received<'_>, keeps_charset: bool) -> Option<Input> {
         let mut input = self.small.lock().unwrap_or_else(PoisonError::into_inner);
         if input.is_none() && event.body.len() <= MAX_MESSAGE {
-            *input = decode(copy(event, &event.body), MAX_MESSAGE).ok();
+            *input = decode(copy(event, &event.body), MAX_MESSAGE, keeps_charset).ok();
         }
         input.clone()
     }
@@ -63,8 +63,12 @@ pub(super) fn copy(event: &Received<'_>, body: &[u8]) -> InputEvent {
     }
 }
 
-/// Decompresses the body to at most `limit` bytes, and converts a multipart form to a URL-encoded one.
-pub(super) fn decode(mut event: InputEvent, limit: usize) -> Result<Input, String> {
+/// Decompresses the body to at most `limit` bytes, and converts it to UTF-8. A multipart form becomes a URL-encoded one.
+pub(super) fn decode(
+    mut event: InputEvent,
+    limit: usize,
+    keeps_charset: bool,
+) -> Result<Input, String> {
     let encoding = event
         .headers
         .iter()
@@ -82,22 +86,17 @@ pub(super) fn decode(mut event: InputEvent, limit: usize) -> Result<Input, Strin
     let body = coding::decoded(&headers, &body, limit)
         .unwrap_or(Ok(body))
         .map_err(|error| error.to_string())?;
+    let content_type = event.content_type.as_deref().unwrap_or_default();
     event.body = if multipart::is_multipart(&headers) {
-        let fields = multipart::fields(&headers, &body)
+        let fields = multipart::typed_fields(&headers, &body)
             .ok_or("the body is not a valid multipart form of at most 1000 parts")?;
-        let fields = fields.iter().map(|(name, value)| {
-            (
-                String::from_utf8_lossy(name),
-                String::from_utf8_lossy(value),
-            )
-        });
+        let form = charset::multipart_to_form(content_type, &fields);
         event.content_type = Some(FORM.into());
-        form_urlencoded::Serializer::new(String::new())
-            .extend_pairs(fields)
-            .finish()
-            .into()
-    } else {
+        form
+    } else if keeps_charset {
         body.into()
+    } else {
+        charset::to_utf8(content_type, &body).unwrap_or_else(|| body.into())
     };
     Ok(event.into())
 }
@@ -132,14 +131,14 @@ mod tests {
     fn a_multipart_form_becomes_a_url_encoded_one() {
         let event = InputEvent {
             content_type: Some("multipart/form-data; boundary=b".into()),
-            body: "--b\r\nContent-Disposition: form-data; name=\"to\"\r\n\r\na&b\r\n--b--\r\n"
+            body: b"--b\r\nContent-Disposition: form-data; name=\"to\"\r\nContent-Type: text/plain; charset=latin1\r\n\r\n\xe1&b\r\n--b--\r\n"
                 .into(),
             ..InputEvent::default()
         };
-        let input = decode(event, MAX_MESSAGE).unwrap();
+        let input = decode(event, MAX_MESSAGE, false).unwrap();
         assert_eq!(
             (input.event().content_type.as_deref(), &*input.event().body),
-            (Some(FORM), &b"to=a%26b"[..])
+            (Some(FORM), &b"to=%C3%A1%26b"[..])
         );
     }
 }

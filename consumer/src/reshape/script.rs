@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
+use hookgate_config::problem::{CERTAIN_FAILURE, nearest};
 use hookgate_message::{MAX_LARGE_BODY, MAX_MESSAGE, Received};
-use hookgate_template::Input;
 use hookgate_template::program::{Item, Program, ProgramError};
+use hookgate_template::{Analysis, EVENT_FIELDS, Input};
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::input::{InputCache, copy, decode};
@@ -16,6 +17,9 @@ pub(crate) struct Script {
     pub program: Arc<dyn Program>,
     pub step: ReshapeStep,
     pub reads_body: bool,
+    /// Whether it gets the body in the sender's charset instead of UTF-8. Such a script must not share an [`InputCache`].
+    pub keeps_charset: bool,
+    pub analysis: Arc<Analysis>,
     /// Whether it belongs to a tenant of the management API.
     pub is_untrusted: bool,
     /// Identifies the source of a filter or template, also across processes.
@@ -61,14 +65,46 @@ impl Script {
             program: Arc::new(InvalidProgram),
             step: ReshapeStep::Filter,
             reads_body: false,
+            keeps_charset: false,
+            analysis: Arc::default(),
             is_untrusted: true,
             digest: 1,
         }
     }
 
+    /// Returns a message with a hint for each probable mistake.
+    pub fn warnings(&self) -> Vec<String> {
+        let unknown = self.analysis.unknown_fields.iter().map(|name| {
+            let hint = nearest(name, "fields of `event`", EVENT_FIELDS);
+            format!(
+                "`event` has no field `{}`, and the provider's data is in `body`\nhint: {hint}",
+                name.escape_debug()
+            )
+        });
+        self.analysis
+            .constant
+            .iter()
+            .cloned()
+            .chain(unknown)
+            .collect()
+    }
+
+    /// Returns the literals with which the source compares `event.type`.
+    pub fn compared_types(&self) -> Vec<String> {
+        self.analysis.compared_types.iter().cloned().collect()
+    }
+
+    /// Describes a call that fails for every event.
+    pub fn certain_failure(&self) -> Option<String> {
+        let call = self.analysis.certain_failure.as_ref()?;
+        Some(format!(
+            "{CERTAIN_FAILURE}: {call}\nhint: correct the call's arguments"
+        ))
+    }
+
     fn small_input(&self, event: &Received<'_>, cache: &InputCache) -> Option<Input> {
         if self.reads_body {
-            cache.small(event)
+            cache.small(event, self.keeps_charset)
         } else {
             Some(copy(event, b"").into())
         }
@@ -164,14 +200,17 @@ impl Script {
         event: &Received<'_>,
         input: Option<Input>,
     ) -> Result<(Vec<Item>, Input), FailedAttempt> {
+        let keeps_charset = self.keeps_charset;
         let called = self.share(event).run(|| {
             let (program, encoded) = (
                 Arc::clone(&self.program),
                 input.is_none().then(|| copy(event, &event.body)),
             );
             move || {
-                let input = input
-                    .map_or_else(|| decode(encoded.unwrap_or_default(), MAX_LARGE_BODY), Ok)?;
+                let input = input.map_or_else(
+                    || decode(encoded.unwrap_or_default(), MAX_LARGE_BODY, keeps_charset),
+                    Ok,
+                )?;
                 Ok((program.run(&input)?, input))
             }
         });

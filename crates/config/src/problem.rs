@@ -109,6 +109,9 @@ pub struct Problem {
     pub hint: Option<String>,
 }
 
+/// Starts the description of a warning that [`Problem::escalate`] turns into an error.
+pub const CERTAIN_FAILURE: &str = "a call fails for every event";
+
 impl Problem {
     /// Creates an error. If `what` contains a line that starts with `hint: `, the text from there on becomes the hint.
     pub fn error(path: KeyPath, what: impl Into<String>) -> Self {
@@ -139,6 +142,14 @@ impl Problem {
         Self {
             severity: Severity::Note,
             ..Self::error(path, what)
+        }
+    }
+
+    /// Turns a warning of a certain failure into an error. `check` and the API's writes reject such a setting, but it must still
+    /// load, because earlier releases accepted it.
+    pub fn escalate(&mut self) {
+        if self.what.starts_with(CERTAIN_FAILURE) {
+            self.severity = Severity::Error;
         }
     }
 
@@ -221,6 +232,11 @@ impl Problems {
             !above.any(|path| !path.keys().is_empty() && errors.contains(&path))
         };
         self.list.extend(later.list.into_iter().filter(is_new));
+    }
+
+    /// Applies [`Problem::escalate`] to each problem.
+    pub fn escalate(&mut self) {
+        self.list.iter_mut().for_each(Problem::escalate);
     }
 
     /// Keeps only the problems for which `keep` returns true.

@@ -2,70 +2,85 @@
 
 use std::sync::LazyLock;
 
-use minijinja::{Environment, Error, State, UndefinedBehavior, Value};
+use minijinja::value::{Rest, ValueOrKwargs};
+use minijinja::{Environment, State, UndefinedBehavior};
+use minijinja_contrib::filters::{dateformat, datetimeformat, timeformat};
 
-use crate::json::{self, JsonText};
-use crate::output;
+use crate::coercion::tolerate;
+use crate::{decimal, filters, json, methods, operators, output, text};
 
 /// MiniJinja counts about five levels for each call of a macro.
 const MAX_RECURSION: usize = 200;
 
-/// The methods that are not filters.
-pub(crate) const METHODS: [&str; 5] = ["changed", "cycle", "endswith", "get", "startswith"];
+/// The wrappers of all filters. No source can name them, because of the `#`.
+pub(crate) const FILTERS: &str = "#abs #attr #batch #bool #capitalize #chain #count #d #dateformat #datetimeformat #default #dictsort #e #escape \
+    #first #float #format #fromjson #groupby #indent #int #items #join #last #length #lines #list #lower #map #max \
+    #min #pprint #reject #rejectattr #replace #reverse #round #safe #select #selectattr #slice #sort #split \
+    #string #sum #timeformat #title #tojson #trim #truncate #unique #upper #urlencode #zip";
+
+/// The wrappers of the tests that read numbers or text.
+pub(crate) const TESTS: &str = "#divisibleby #endingwith #eq #equalto #even #filter #float #ge #greaterthan #gt #in #int #integer #le \
+    #lessthan #lt #ne #number #odd #sameas #startingwith #test";
+
+pub(crate) fn wrapper(wrappers: &'static str, name: &str) -> Option<&'static str> {
+    wrappers.split(' ').find(|wrapper| wrapper[1..] == *name)
+}
 
 pub(crate) static ENVIRONMENT: LazyLock<Environment<'static>> = LazyLock::new(|| {
     let mut environment = Environment::new();
     environment.set_undefined_behavior(UndefinedBehavior::Chainable);
     environment.set_recursion_limit(MAX_RECURSION);
-    environment.set_formatter(|out, _, value| output::print(out, value));
-    environment.set_unknown_method_callback(call_method);
+    environment.set_unknown_method_callback(methods::call);
     environment.remove_global("debug");
-    environment.add_filter("fromjson", json::parse);
-    environment.add_filter("tojson", |value: &Value| {
-        output::to_json(value).map(|text| Value::from_object(JsonText(text)))
+    environment.add_filter("dateformat", dateformat);
+    environment.add_filter("datetimeformat", datetimeformat);
+    environment.add_filter("timeformat", timeformat);
+    environment.add_filter("fromjson", |text: &str| {
+        json::parse(text).map(|value| decimal::read(&value))
     });
-    environment.add_filter("truncate", truncate);
+    environment.add_filter("tojson", text::to_json);
+    environment.add_filter("truncate", text::truncate);
     for name in ["e", "escape"] {
         environment.add_filter(name, |text: Option<String>| {
             output::escape_markup(&text.unwrap_or_default())
         });
     }
+    add_wrappers(&mut environment);
+    operators::add_to(&mut environment);
     environment
 });
 
-fn truncate(text: Option<String>, length: usize) -> String {
-    let text = text.unwrap_or_default();
-    match text.chars().nth(length) {
-        Some(_) => text
-            .chars()
-            .take(length.saturating_sub(1))
-            .chain(['…'])
-            .take(length)
-            .collect(),
-        None => text,
+fn add_wrappers(environment: &mut Environment<'static>) {
+    for name in FILTERS.split(' ') {
+        environment.add_filter(
+            name,
+            |state: &mut State<'_, '_>, operands: Rest<ValueOrKwargs>| {
+                filters::apply(state, &name[1..], &operands.into_values())
+            },
+        );
     }
-}
-
-/// Provides the Python methods that Jinja's users expect.
-fn call_method(
-    state: &mut State<'_, '_>,
-    value: &Value,
-    name: &str,
-    arguments: &[Value],
-) -> Result<Value, Error> {
-    let has_affix = |affix: &Value, has: fn(&str, &str) -> bool| {
-        let affix = affix
-            .as_str()
-            .ok_or_else(|| json::invalid(format!("the argument of `{name}` must be a string")))?;
-        Ok(value.as_str().is_some_and(|text| has(text, affix)).into())
-    };
-    match (name, arguments) {
-        ("startswith", [prefix]) => has_affix(prefix, |text, prefix| text.starts_with(prefix)),
-        ("endswith", [suffix]) => has_affix(suffix, |text, suffix| text.ends_with(suffix)),
-        ("get", [key, default @ ..]) => {
-            let found = value.as_object().and_then(|object| object.get_value(key));
-            Ok(found.unwrap_or_else(|| default.first().into()))
-        }
-        _ => state.apply_filter(name, &[std::slice::from_ref(value), arguments].concat()),
+    for name in TESTS.split(' ') {
+        environment.add_test(
+            name,
+            |state: &mut State<'_, '_>, operands: Rest<ValueOrKwargs>| {
+                operators::test(state, &name[1..], &operands.into_values())
+            },
+        );
+    }
+    let functions: Vec<_> = environment
+        .globals()
+        .map(|(name, function)| (name.to_owned(), function))
+        .collect();
+    for (name, function) in functions {
+        environment.add_function(
+            name,
+            move |state: &mut State<'_, '_>, operands: Rest<ValueOrKwargs>| {
+                let operands: Vec<_> = operands
+                    .iter()
+                    .map(|operand| decimal::to_number(operand))
+                    .collect();
+                tolerate(&operands, &mut |operands| function.call(state, operands))
+            },
+        );
     }
 }

@@ -6,10 +6,13 @@ use std::sync::{Arc, OnceLock};
 use minijinja::Value;
 use minijinja::value::{Enumerator, Object};
 
-use crate::json;
+use crate::{decimal, json};
 
 /// The media type of a URL-encoded form.
 pub const FORM: &str = "application/x-www-form-urlencoded";
+
+/// The fields of the variable `event`.
+pub const EVENT_FIELDS: [&str; 6] = ["tenant", "source", "type", "id", "key", "time"];
 
 pub(crate) const VARIABLES: [&str; 3] = ["body", "event", "headers"];
 
@@ -80,7 +83,7 @@ impl Object for Variables {
     fn get_value(self: &Arc<Self>, key: &Value) -> Option<Value> {
         let event = &self.event;
         Some(match key.as_str()? {
-            "body" => self.body.get_or_init(|| parse_body(event)).clone(),
+            "body" => decimal::read(self.body.get_or_init(|| parse_body(event))),
             "headers" => Value::from_object(Headers(Arc::clone(self))),
             "event" => Value::from_object(Attributes(Arc::clone(self))),
             _ => return None,
@@ -107,7 +110,7 @@ impl Object for Attributes {
     }
 
     fn enumerate(self: &Arc<Self>) -> Enumerator {
-        Enumerator::Str(&["tenant", "source", "type", "id", "key", "time"])
+        Enumerator::Str(&EVENT_FIELDS)
     }
 }
 
@@ -173,6 +176,20 @@ fn parse_body(event: &InputEvent) -> Value {
     } else {
         text.into()
     }
+}
+
+/// Returns whether a body is a URL-encoded form, and not JSON under that media type.
+pub(crate) fn is_form(content_type: &str, body: &[u8]) -> bool {
+    let media_type = content_type.split(';').next().unwrap_or_default();
+    media_type.trim().eq_ignore_ascii_case(FORM)
+        && !matches!(body.trim_ascii_start(), [b'{' | b'[', ..])
+}
+
+/// Returns the variable `body` of a URL-encoded form as JSON, or `None` for any other body.
+pub fn form_to_json(content_type: &str, body: &[u8]) -> Option<String> {
+    let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
+    let form = is_form(content_type, body).then(|| parse_form(&String::from_utf8_lossy(body)))?;
+    json::print(&form, usize::MAX, None).ok()
 }
 
 fn parse_form(text: &str) -> Value {

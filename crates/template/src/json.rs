@@ -11,10 +11,12 @@ use minijinja::value::{Enumerator, Object, ObjectRepr, ValueKind};
 use minijinja::{Error, ErrorKind, Value};
 use serde::de::{Deserializer as _, Error as _, Visitor};
 
+use crate::absent::is_null_or_missing;
+use crate::decimal::{self, Decimal};
 use crate::scan::{self, EntrySpan};
 
 /// The maximum nesting. Comparing and printing values is recursive.
-const MAX_DEPTH: usize = 64;
+pub(crate) const MAX_DEPTH: usize = 64;
 
 /// The maximum number of entries of an object, array or form.
 pub(crate) const MAX_ENTRIES: usize = 100_000;
@@ -46,7 +48,7 @@ impl Object for JsonText {
 
 /// An object or array within a document.
 #[derive(Debug)]
-struct Container {
+pub(crate) struct Container {
     document: Arc<str>,
     range: Range<usize>,
     depth: usize,
@@ -87,11 +89,12 @@ fn scalar(text: &str) -> Value {
         _ if text.starts_with('"') => serde_json::Deserializer::from_str(text)
             .deserialize_bytes(LossyString)
             .ok(),
+        "-0" => Some(Decimal::wrap(0.into(), text)),
         _ if text.contains(['.', 'e', 'E']) => text
             .parse()
             .ok()
             .filter(|number: &f64| number.is_finite())
-            .map(Value::from),
+            .map(|number| Decimal::wrap(number.into(), text)),
         _ => text
             .parse::<i64>()
             .map(Value::from)
@@ -225,12 +228,9 @@ impl Object for Container {
             Err(error) => return Some(error.into()),
         };
         let entry = entries.get(self.position(entries, key)?)?;
-        Some(
-            entry
-                .value
-                .get_or_init(|| self.value(entry).unwrap_or_else(Value::from))
-                .clone(),
-        )
+        Some(decimal::read(entry.value.get_or_init(|| {
+            self.value(entry).unwrap_or_else(Value::from)
+        })))
     }
 
     fn enumerate(self: &Arc<Self>) -> Enumerator {
@@ -286,20 +286,45 @@ pub(crate) fn too_large(limit: usize) -> String {
 }
 
 /// Converts a value to JSON of at most `limit` bytes.
-pub(crate) fn print(value: &Value, limit: usize) -> Result<String, Error> {
+pub(crate) fn print(value: &Value, limit: usize, indent: Option<usize>) -> Result<String, Error> {
     let mut out = String::new();
-    append(value, &mut out, limit, 0).map(|()| out)
+    append(value, &mut out, limit, indent, 0).map(|()| out)
 }
 
-fn append(value: &Value, out: &mut String, limit: usize, depth: usize) -> Result<(), Error> {
-    let raw = value.downcast_object_ref().map(Container::text);
+fn append(
+    value: &Value,
+    out: &mut String,
+    limit: usize,
+    indent: Option<usize>,
+    depth: usize,
+) -> Result<(), Error> {
+    let break_line = |out: &mut String, depth: usize| {
+        if let Some(width) = indent {
+            out.push('\n');
+            out.extend(std::iter::repeat_n(
+                ' ',
+                width
+                    .saturating_mul(depth)
+                    .min(limit.saturating_sub(out.len())),
+            ));
+        }
+    };
+    let raw = value
+        .downcast_object_ref()
+        .filter(|_| indent.is_none())
+        .map(Container::text);
+    let raw = raw.or_else(|| {
+        value
+            .downcast_object_ref()
+            .map(|Decimal { digits, .. }| &**digits)
+    });
     match (
         raw.or_else(|| value.downcast_object_ref().map(|JsonText(text)| &**text)),
         value.kind(),
     ) {
         (Some(text), _) => out.push_str(text),
         _ if depth > MAX_DEPTH => return Err(too_deep()),
-        (_, ValueKind::Undefined | ValueKind::None) => out.push_str("null"),
+        _ if is_null_or_missing(value) => out.push_str("null"),
         (_, ValueKind::Bool) => out.push_str(if value.is_true() { "true" } else { "false" }),
         (_, ValueKind::Number) => write!(out, "{value}")?,
         (_, ValueKind::Invalid) => return Err(invalid(value.to_string())),
@@ -308,12 +333,16 @@ fn append(value: &Value, out: &mut String, limit: usize, depth: usize) -> Result
             out.push(if is_map { '{' } else { '[' });
             for (index, mut item) in value.try_iter()?.enumerate() {
                 out.extend((index > 0).then_some(','));
+                break_line(out, depth + 1);
                 if is_map {
                     quote(&item.to_string(), out);
-                    out.push(':');
+                    out.push_str(if indent.is_some() { ": " } else { ":" });
                     item = value.get_item(&item)?;
                 }
-                append(&item, out, limit, depth + 1)?;
+                append(&item, out, limit, indent, depth + 1)?;
+            }
+            if !out.ends_with(['{', '[']) {
+                break_line(out, depth);
             }
             out.push(if is_map { '}' } else { ']' });
         }

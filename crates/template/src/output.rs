@@ -10,6 +10,7 @@ use minijinja::{Error, Output, Value};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::{Deserialize, Serialize};
 
+use crate::absent::is_null_or_missing;
 use crate::{json, scan};
 
 /// The maximum size of a header's value or a path.
@@ -59,17 +60,21 @@ thread_local! {
     static LIMIT: Cell<usize> = const { Cell::new(0) };
 }
 
+pub(crate) fn set_limit(limit: usize) {
+    LIMIT.set(limit);
+}
+
 /// Converts a value to JSON, within the limit of the template that is being rendered.
-pub(crate) fn to_json(value: &Value) -> Result<String, Error> {
-    json::print(value, LIMIT.get())
+pub(crate) fn to_json(value: &Value, indent: Option<usize>) -> Result<String, Error> {
+    json::print(value, LIMIT.get(), indent)
 }
 
 /// Prints the value of a `{{ }}` tag.
 pub(crate) fn print(out: &mut Output<'_>, value: &Value) -> Result<(), Error> {
     let (piece, text) = match value.as_str() {
         Some(text) => (Piece::Text, text),
-        None if value.is_none() || value.is_undefined() => (Piece::Missing, ""),
-        None => (Piece::Json, &*to_json(value)?),
+        None if is_null_or_missing(value) => (Piece::Missing, ""),
+        None => (Piece::Json, &*to_json(value, None)?),
     };
     PIECE.set(piece);
     let written = out.write_str(text);
@@ -101,7 +106,7 @@ pub(crate) struct EscapingWriter {
 
 impl EscapingWriter {
     pub fn new(format: Format, limit: usize) -> Self {
-        LIMIT.set(limit);
+        set_limit(limit);
         let limit = if matches!(format, Format::Header | Format::Path) {
             MAX_LINE
         } else {

@@ -1,3 +1,7 @@
+mod analysis;
+mod guides;
+mod language;
+
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 use serde_json::{Value, json};
@@ -137,6 +141,10 @@ fn numbers_keep_every_digit() {
         "-9007199254740993",
         &"1234567890".repeat(6),
         "19.99",
+        "1.10",
+        "1.234567890123456789",
+        "1E-7",
+        "-0",
         "1e999",
         "[1.10]",
     ] {
@@ -264,10 +272,7 @@ fn validation_evaluates_no_repetition_and_survives_the_deepest_source() {
         " -".repeat(490),
         "{% endif %}".repeat(100)
     );
-    assert_eq!(
-        validate(&deep, Format::Text),
-        Ok(Usage { reads_body: false })
-    );
+    assert_eq!(validate(&deep, Format::Text), Ok(Analysis::default()));
 }
 
 proptest! {

@@ -1,15 +1,23 @@
-//! Finds the mistakes in a filter or template without running it. Time and memory are bounded for any source.
+//! Finds the mistakes in a filter or template without an event. Time and memory are bounded for any source.
 
-use std::collections::HashSet;
+mod calls;
+mod intent;
+mod syntax;
+mod tree;
 
-use minijinja::ErrorKind;
-use minijinja::machinery::{Instruction, Token, get_compiled_template, parse_expr, tokenize};
+use std::collections::{BTreeSet, HashSet};
+
+use minijinja::machinery::ast::Expr;
+use minijinja::machinery::{Instruction, Instructions, Token, parse, parse_expr, tokenize};
 use minijinja::syntax::SyntaxConfig;
+use minijinja::{Error, ErrorKind};
 
-use crate::environment::{ENVIRONMENT, METHODS};
-use crate::input::VARIABLES;
+use crate::code::{NAME, generate};
+use crate::environment::{ENVIRONMENT, FILTERS, wrapper};
+use crate::input::{EVENT_FIELDS, VARIABLES};
+use crate::methods::{LOOP_METHODS, METHODS};
 use crate::output::Format;
-use crate::template::{NAME, Template, describe};
+use crate::template::{complete, describe};
 
 /// The maximum number of tokens in a tag, and of `elif` tags. The compiler recurses for each operator and branch.
 const MAX_TOKENS: usize = 500;
@@ -18,15 +26,23 @@ const MAX_BRANCHES: usize = 100;
 /// Enough for the deepest source within those limits, also in a debug build. Only the pages that are used take memory.
 const STACK: usize = 64 << 20;
 
-/// The parts of an event that a template reads.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Usage {
+/// The findings about a valid filter or template.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Analysis {
     /// Whether the source mentions `body`.
     pub reads_body: bool,
+    /// A warning with a hint, if a filter or a part of it is constant.
+    pub constant: Option<String>,
+    /// The fields that the source reads from `event`, and that no event has.
+    pub unknown_fields: BTreeSet<String>,
+    /// The literals with which the source compares `event.type`.
+    pub compared_types: BTreeSet<String>,
+    /// The name and error of a call that fails for every event.
+    pub certain_failure: Option<String>,
 }
 
 /// Checks the size, syntax and names of a filter or template.
-pub fn validate(source: &str, format: Format) -> Result<Usage, String> {
+pub fn validate(source: &str, format: Format) -> Result<Analysis, String> {
     let is_condition = format == Format::Condition;
     let limit = if is_condition { 4 << 10 } else { 16 << 10 };
     if source.len() > limit {
@@ -35,12 +51,25 @@ pub fn validate(source: &str, format: Format) -> Result<Usage, String> {
     if is_condition && source.trim_start().starts_with("{{") {
         return Err("a filter is an expression\nhint: remove `{{` and `}}`".into());
     }
+    let source = source.trim_start_matches('\u{feff}');
+    let explain = |error: String| {
+        let is_syntax = error.starts_with("syntax error");
+        is_syntax
+            .then(|| syntax::explain(source, is_condition))
+            .flatten()
+            .unwrap_or(error)
+    };
     let check = || {
-        let source = without_repetition(source.trim_start_matches('\u{feff}'), is_condition)?;
-        if is_condition {
-            parse_expr(&source).map_err(|error| describe(&error))?;
-        }
-        check_names(&Template::compile(&source, format)?)
+        let bounded = without_repetition(source, is_condition).map_err(explain)?;
+        let explain = |error: Error| explain(describe(&error));
+        let filter = is_condition
+            .then(|| parse_expr(&bounded))
+            .transpose()
+            .map_err(explain)?;
+        let template = complete(&bounded, format);
+        let code = generate(&template).map_err(explain)?;
+        check_names(&code)?;
+        analyze(&code, filter.as_ref()).map_err(explain)
     };
     std::thread::scope(|scope| {
         let thread = std::thread::Builder::new()
@@ -82,12 +111,32 @@ fn without_repetition(source: &str, is_condition: bool) -> Result<String, String
     Ok(replaced)
 }
 
-fn check_names(template: &Template) -> Result<Usage, String> {
-    let template = template
-        .environment
-        .get_template(NAME)
-        .map_err(|error| describe(&error))?;
-    let code = &get_compiled_template(&template).instructions;
+fn analyze(code: &Instructions<'_>, filter: Option<&Expr<'_>>) -> Result<Analysis, Error> {
+    let instructions = || (0..).map_while(|index| code.get(index));
+    let root = parse(code.source(), NAME, SyntaxConfig::default())?;
+    let expressions = tree::expressions(&root);
+    // `for event in body.events` gives the name another meaning.
+    let hides_event =
+        instructions().any(|instruction| matches!(instruction, Instruction::StoreLocal("event")));
+    let of_event = || expressions.iter().copied().filter(|_| !hides_event);
+    Ok(Analysis {
+        reads_body: instructions()
+            .any(|instruction| matches!(instruction, Instruction::Lookup("body"))),
+        constant: filter.and_then(|filter| intent::constant(filter, &expressions)),
+        unknown_fields: of_event()
+            .filter_map(intent::event_field)
+            .filter(|name| !EVENT_FIELDS.contains(name))
+            .map(Into::into)
+            .collect(),
+        compared_types: of_event()
+            .flat_map(intent::compared_types)
+            .map(Into::into)
+            .collect(),
+        certain_failure: calls::certain_failure(&expressions),
+    })
+}
+
+fn check_names(code: &Instructions<'_>) -> Result<(), String> {
     let instructions = || (0..).map_while(|index| Some((index, code.get(index)?)));
     let mut known: HashSet<_> = ENVIRONMENT
         .globals()
@@ -100,12 +149,7 @@ fn check_names(template: &Template) -> Result<Usage, String> {
             known.insert(name);
         }
     }
-    let is_unknown_filter = |name| {
-        ENVIRONMENT
-            .empty_state()
-            .apply_filter(name, &[])
-            .is_err_and(|error| error.kind() == ErrorKind::UnknownFilter)
-    };
+    let is_unknown_filter = |name| wrapper(FILTERS, name).is_none();
     let is_unknown_test = |name| {
         ENVIRONMENT
             .empty_state()
@@ -123,7 +167,9 @@ fn check_names(template: &Template) -> Result<Usage, String> {
             Instruction::CallFunction(name, _) if !known.contains(name) => ("function", name, ""),
             Instruction::ApplyFilter(name, ..) if is_unknown_filter(name) => ("filter", name, ""),
             Instruction::CallMethod(name, _)
-                if !METHODS.contains(&name) && is_unknown_filter(name) =>
+                if !METHODS.contains(&name)
+                    && !LOOP_METHODS.contains(&name)
+                    && is_unknown_filter(name) =>
             {
                 ("method", name, "")
             }
@@ -135,8 +181,5 @@ fn check_names(template: &Template) -> Result<Usage, String> {
             code.get_line(index).unwrap_or(1)
         ));
     }
-    Ok(Usage {
-        reads_body: instructions()
-            .any(|(_, instruction)| matches!(instruction, Instruction::Lookup("body"))),
-    })
+    Ok(())
 }

@@ -30,7 +30,8 @@ pub(super) fn run(check: &CheckCommand, out: &mut dyn Write) -> u8 {
         true => CheckScope::Offline,
         false => CheckScope::Live,
     };
-    let problems = service::check_role(&check.config, reach, check.role);
+    let mut problems = service::check_role(&check.config, reach, check.role);
+    problems.escalate();
     let _ = match check.json {
         true => writeln!(out, "{}", problems.to_json()),
         false => writeln!(out, "{problems}"),

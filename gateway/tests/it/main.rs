@@ -34,3 +34,4 @@ mod samples;
 mod schema;
 mod service;
 mod sizes;
+mod templates;

@@ -1,6 +1,4 @@
 //! Enlarges the stack from the 16 KiB of a provider plugin, because nested JSON is processed recursively.
-//!
-//! The whole memory is reset for each event. With a stack of 40 KiB, it fits into two pages of 64 KiB.
 
 fn main() {
     if std::env::var("CARGO_CFG_TARGET_ARCH").is_ok_and(|arch| arch == "wasm32") {

@@ -220,7 +220,8 @@ impl Control {
     ) -> ApiResult<Vec<Finding>> {
         let prefix = [KeyPath::new(&["tenants", name]).keys(), checked.keys()].concat();
         let (mut errors, mut warnings) = (Vec::new(), Vec::new());
-        for problem in self.host.validate(&document.to_config(name)).problems {
+        for mut problem in self.host.validate(&document.to_config(name)).problems {
+            problem.escalate();
             let Some(field) = problem.path.keys().strip_prefix(&prefix[..]) else {
                 continue;
             };

@@ -22,6 +22,15 @@ fn boundary(headers: &HeaderMap) -> Option<String> {
 /// Returns the names and values of all fields except files, in order. Returns `None` if the body is not a multipart
 /// form, is malformed anywhere, or has too many parts. Nested parts are not parsed.
 pub fn fields(headers: &HeaderMap, body: &Bytes) -> Option<Vec<(Vec<u8>, Vec<u8>)>> {
+    let fields = typed_fields(headers, body)?.into_iter();
+    Some(fields.map(|(name, value, _)| (name, value)).collect())
+}
+
+/// A field's name, value and content type. The type is empty if the field declares none.
+pub type TypedField = (Vec<u8>, Vec<u8>, String);
+
+/// Like [`fields`], but also returns the content types.
+pub fn typed_fields(headers: &HeaderMap, body: &Bytes) -> Option<Vec<TypedField>> {
     let whole = SizeLimit::new().whole_stream(body.len() as u64);
     let pieces = futures_util::stream::iter([Ok::<_, std::convert::Infallible>(body.clone())]);
     let constraints = Constraints::new().size_limit(whole);
@@ -35,10 +44,11 @@ pub fn fields(headers: &HeaderMap, body: &Bytes) -> Option<Vec<(Vec<u8>, Vec<u8>
             return None;
         }
         let name = field.name().map(|name| name.as_bytes().to_vec());
+        let content_type = field.content_type().map(ToString::to_string);
         let is_file = field.file_name().is_some();
         let value = field.bytes().now_or_never()?.ok()?;
         if let Some(name) = name.filter(|_| !is_file) {
-            fields.push((name, value.to_vec()));
+            fields.push((name, value.to_vec(), content_type.unwrap_or_default()));
         }
     }
     Some(fields)

@@ -2,6 +2,8 @@
 
 use std::borrow::Cow;
 
+use hookgate_template::FORM;
+use hookgate_template::charset::{Charset, split_field, unescape};
 use hookgate_template::scan::for_each_entry;
 use hookgate_transform::{Event, Item, Transform, pointer_segments};
 use serde::Deserialize;
@@ -113,24 +115,43 @@ impl Redact {
         Ok(output + &text[copied..])
     }
 
-    fn form(&self, text: &str) -> serde_json::Result<String> {
-        let mut form = form_urlencoded::Serializer::new(String::new());
-        for (name, mut value) in form_urlencoded::parse(text.as_bytes()) {
-            // `data[email]` is the field `email` within `data`.
-            let path: Vec<_> = name
-                .split(['[', ']'])
-                .filter(|part| !part.is_empty())
-                .map(str::to_lowercase)
-                .collect();
-            let mut ancestors = (1..=path.len()).filter_map(|length| path.get(..length));
-            if self.matches(&[name.to_lowercase()]) || ancestors.any(|path| self.matches(path)) {
-                value = self.replacement().into();
-            } else if is_container(&value) && serde_json::from_str::<&RawValue>(&value).is_ok() {
-                value = self.json(&value)?.into();
-            }
-            form.append_pair(&name, &value);
+    /// Returns a form in which all other bytes are unchanged.
+    fn form(&self, body: &[u8], charset: Charset) -> serde_json::Result<Vec<u8>> {
+        let mut fields = Vec::new();
+        for field in body.split(|byte| *byte == b'&') {
+            let (name, value) = split_field(field);
+            let value = unescape(value);
+            let value_charset = charset.preserving(&value);
+            fields.push(
+                match self.field(&charset.decode_field(name), &value_charset.decode(&value))? {
+                    Some(new) if !field.is_empty() => {
+                        let escaped: String =
+                            form_urlencoded::byte_serialize(&value_charset.encode(new)).collect();
+                        Cow::Owned([name, b"=", escaped.as_bytes()].concat())
+                    }
+                    _ => Cow::Borrowed(field),
+                },
+            );
         }
-        Ok(form.finish())
+        Ok(fields.join(&b'&'))
+    }
+
+    /// Returns the new value of a form's field, if it changes.
+    fn field(&self, name: &str, value: &str) -> serde_json::Result<Option<String>> {
+        // `data[email]` is the field `email` within `data`.
+        let path: Vec<_> = name
+            .split(['[', ']'])
+            .filter(|part| !part.is_empty())
+            .map(str::to_lowercase)
+            .collect();
+        let mut ancestors = (1..=path.len()).filter_map(|length| path.get(..length));
+        if self.matches(&[name.to_lowercase()]) || ancestors.any(|path| self.matches(path)) {
+            Ok(Some(self.replacement().into()))
+        } else if is_container(value) && serde_json::from_str::<&RawValue>(value).is_ok() {
+            Ok(Some(self.json(value)?).filter(|new| new != value))
+        } else {
+            Ok(None)
+        }
     }
 }
 
@@ -191,14 +212,28 @@ impl Transform for Redact {
     }
 
     fn apply(&self, event: Event) -> Result<Vec<Item>, String> {
-        let text = std::str::from_utf8(&event.body)
-            .map_err(|_| "the body is not UTF-8")?
-            .trim_start_matches('\u{feff}');
         let content_type = event.content_type.unwrap_or_default().to_ascii_lowercase();
+        let charset = Charset::of(&content_type, &event.body);
+        let bytes = event
+            .body
+            .strip_prefix("\u{feff}".as_bytes())
+            .unwrap_or(&event.body);
+        // With a wrong charset, the name of a field might not be recognized.
+        let decoded = charset
+            .decode_strictly(bytes)
+            .ok_or("the body is neither UTF-8 nor in the charset that it declares")?;
+        // UTF-16 needs its byte order mark.
+        let text = decoded.trim_start_matches('\u{feff}');
+        let mark = &decoded[..decoded.len() - text.len()];
         let body = if is_container(text) {
-            self.json(text)
-        } else if text.is_empty() || content_type.starts_with("application/x-www-form-urlencoded") {
-            self.form(text)
+            self.json(text).map(|mut json| {
+                json.insert_str(0, mark);
+                charset.encode(json)
+            })
+        } else if text.is_empty()
+            || (content_type.starts_with(FORM) && mark.is_empty() && !charset.is_utf16())
+        {
+            self.form(bytes, charset)
         } else {
             return Err("the body is neither a JSON object or array nor a form".into());
         };

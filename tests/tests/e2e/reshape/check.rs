@@ -7,6 +7,13 @@ async fn mistakes_are_reported_before_any_event_arrives() {
     let site = Site::new(&[]).await;
     for (destination, route, expected) in [
         ("", "when = 'body.ref =='", "syntax"),
+        ("", "when = 'body.a && body.b'", "use `and`"),
+        ("", "when = 'body.ref.startswith()'", "every event"),
+        (
+            "template.body = '{{ body.a | truncate(size=9) }}'",
+            "",
+            "every event",
+        ),
         ("", "when = 'bdy.ref'", "bdy"),
         ("", "when = 'body.ref | lowr'", "lowr"),
         ("template.body = '{{ env.SECRET }}'", "", "env"),
@@ -38,4 +45,16 @@ async fn mistakes_are_reported_before_any_event_arrives() {
         &site.run("check --offline").await,
         "when: this filter has no effect",
     );
+}
+
+#[tokio::test]
+async fn a_call_that_always_fails_does_not_prevent_serving() {
+    let template = "template.body = '[{{ body.n or event.typ.startswith() }}]'";
+    let site = Site::new(&[&routed("app", template, "")]).await;
+    let (succeeded, report) = site.try_run("check --offline").await;
+    assert!(!succeeded, "{report}");
+    assert_contains(&report, "did you mean `type`?");
+    let gateway = site.serve().await;
+    send(&gateway, "a1", json!({ "n": 1 })).await;
+    assert_eq!(bodies(&received(&site, "app", 1).await), [json!([1])]);
 }

@@ -1,0 +1,255 @@
+//! Extends the filters, such as `upper` and `map`, to absent values and decimals.
+
+use minijinja::value::{Kwargs, ValueKind, from_args};
+use minijinja::{Error, ErrorKind, State, Value};
+
+use crate::absent::{is_absent, is_null_or_missing, or_empty_text};
+use crate::arguments::{arrange, map_argument};
+use crate::coercion::{tolerate, with_numbers};
+use crate::decimal::{Decimal, to_number};
+use crate::json::invalid;
+use crate::{operators, text};
+
+/// Applies a filter to the first operand.
+pub(crate) fn apply(
+    state: &mut State<'_, '_>,
+    name: &str,
+    operands: &[Value],
+) -> Result<Value, Error> {
+    let operands = arrange(name, operands)?;
+    match (name, &*operands) {
+        // A blank separator is not an absent value.
+        ("join" | "split", [input, separator]) => {
+            tolerate(std::slice::from_ref(input), &mut |input| {
+                attempt(state, name, &[input[0].clone(), separator.clone()])
+            })
+        }
+        _ => tolerate(&operands, &mut |operands| attempt(state, name, operands)),
+    }
+}
+
+fn attempt(state: &mut State<'_, '_>, name: &str, operands: &[Value]) -> Result<Value, Error> {
+    let (input, arguments) = operands.split_first().ok_or(ErrorKind::MissingArgument)?;
+    let argument = |index: usize| arguments.get(index).cloned().unwrap_or_default();
+    let built_in =
+        |state: &mut State<'_, '_>, operands: &[Value]| state.apply_filter(name, operands);
+    let with_input = |input| {
+        let arguments = arguments
+            .iter()
+            .map(|argument| map_argument(argument, to_number));
+        std::iter::once(input).chain(arguments).collect::<Vec<_>>()
+    };
+    match name {
+        "pprint" if is_null_or_missing(input) => Ok("".into()),
+        "capitalize" | "lower" | "safe" | "string" | "title" | "trim" | "upper"
+            if input.is_none() =>
+        {
+            built_in(state, &with_input("".into()))
+        }
+        "indent" | "truncate" => built_in(state, &with_input(or_empty_text(input))),
+        "attr" | "batch" | "slice" | "split" | "tojson" => {
+            built_in(state, &with_input(input.clone()))
+        }
+        "replace" if arguments.len() >= 2 => built_in(
+            state,
+            &[
+                or_empty_text(input),
+                argument(0),
+                or_empty_text(&argument(1)),
+                to_number(&argument(2)),
+            ],
+        ),
+        "format" => text::printf(state, operands),
+        "join" => {
+            let items = collect(state, input, &mut |_, item| {
+                Ok(Some(or_empty_text(&attribute(item, &argument(1)))))
+            })?;
+            built_in(state, &[items, argument(0)])
+        }
+        "sum" => {
+            let items = collect(state, input, &mut |_, item| {
+                Ok(Some(to_number(&attribute(item, &argument(0)))).filter(|item| !is_absent(item)))
+            })?;
+            built_in(state, &[items, Value::UNDEFINED, to_number(&argument(1))])
+        }
+        "map" => map(state, input, arguments),
+        "select" | "reject" => select(state, input, &Value::UNDEFINED, arguments, name == "select"),
+        "selectattr" | "rejectattr" => {
+            let (path, test) = arguments.split_first().ok_or(ErrorKind::MissingArgument)?;
+            select(
+                state,
+                input,
+                &path.to_string().into(),
+                test,
+                name == "selectattr",
+            )
+        }
+        "dateformat" | "datetimeformat" | "timeformat" => built_in(state, &with_input(time(input))),
+        "dictsort"
+            if argument(0)
+                .get_attr("by")
+                .is_ok_and(|by| by.as_str() == Some("value")) =>
+        {
+            with_numbers(state, operands, built_in)
+        }
+        "max" | "min" | "sort" | "unique"
+            if arguments.is_empty() && has_decimal_items(state, input)? =>
+        {
+            order_decimals(state, name, input)
+        }
+        "abs" | "float" | "groupby" | "int" | "max" | "min" | "round" | "sort" | "unique" => {
+            with_numbers(state, operands, built_in)
+        }
+        _ => built_in(state, operands),
+    }
+}
+
+type Conversion<'a> = dyn FnMut(&mut State<'_, '_>, Value) -> Result<Option<Value>, Error> + 'a;
+
+/// Builds a list from the items of `input` for which `convert` returns a value.
+fn collect(
+    state: &mut State<'_, '_>,
+    input: &Value,
+    convert: &mut Conversion<'_>,
+) -> Result<Value, Error> {
+    let mut items = Vec::new();
+    for item in input.try_iter()?.checked() {
+        state.consume_fuel(1)?;
+        items.extend(convert(state, item?)?);
+    }
+    Ok(items.into())
+}
+
+/// Follows a path such as `user.emails.0`. Without a path, returns the item.
+fn attribute(item: Value, path: &Value) -> Value {
+    let step = |value: Value, key: &Value| match value.kind() {
+        ValueKind::Invalid => value,
+        _ => value.get_item(key).unwrap_or_default(),
+    };
+    match path.as_str() {
+        Some(path) => path.split('.').fold(item, |value, name| {
+            step(
+                value,
+                &name
+                    .parse::<usize>()
+                    .map_or_else(|_| name.into(), Value::from),
+            )
+        }),
+        None if is_null_or_missing(path) => item,
+        None => step(item, &to_number(path)),
+    }
+}
+
+fn map(state: &mut State<'_, '_>, input: &Value, arguments: &[Value]) -> Result<Value, Error> {
+    let (positional, named): (&[Value], Kwargs) = from_args(arguments)?;
+    let Some(name) = positional.first() else {
+        let path: Value = named.get("attribute")?;
+        let default: Value = named.get("default").unwrap_or_default();
+        named.assert_all_used()?;
+        return collect(state, input, &mut |_, item| {
+            let found = attribute(item, &path);
+            Ok(Some(if found.is_undefined() || is_null_or_missing(&path) {
+                default.clone()
+            } else {
+                found
+            }))
+        });
+    };
+    let name = name_in(state, "filter", name)?;
+    let mut operands = arguments.to_vec();
+    collect(state, input, &mut |state, item| {
+        operands[0] = item;
+        let result = match apply(state, name, &operands) {
+            // Earlier releases ignored named arguments, so one that the filter lacks must not fail.
+            Err(_) if positional.len() < operands.len() => {
+                apply(state, name, &operands[..positional.len()])
+            }
+            result => result,
+        }?;
+        let texts = [&operands[0], &result]
+            .into_iter()
+            .filter_map(Value::as_str);
+        text::charge_bytes(state, texts.map(str::len).sum())?;
+        state.consume_fuel(
+            result
+                .downcast_object_ref::<Vec<Value>>()
+                .map_or(0, Vec::len) as u64
+                / 2,
+        )?;
+        Ok(Some(result))
+    })
+}
+
+/// Keeps the items for which a test of the value at `path` gives `wanted`. `test` holds the test's name and arguments.
+fn select(
+    state: &mut State<'_, '_>,
+    input: &Value,
+    path: &Value,
+    test: &[Value],
+    wanted: bool,
+) -> Result<Value, Error> {
+    let name = test.first().filter(|name| !is_null_or_missing(name));
+    let name = name.map(|name| name_in(state, "test", name)).transpose()?;
+    let mut operands = test.to_vec();
+    collect(state, input, &mut |state, item| {
+        let mut value = attribute(item.clone(), path);
+        if let Some(name) = name {
+            text::charge_bytes(state, value.as_str().map_or(0, str::len))?;
+            operands[0] = value;
+            value = operators::test(state, name, &operands)?;
+        }
+        Ok((value.is_true() == wanted).then_some(item))
+    })
+}
+
+/// Checks that an argument names a `filter` or a `test`.
+fn name_in<'a>(state: &mut State<'_, '_>, kind: &str, name: &'a Value) -> Result<&'a str, Error> {
+    let text = name.as_str().filter(|_| !is_absent(name));
+    let text = text.ok_or_else(|| invalid(format!("the name of a {kind} must be a string")))?;
+    if !text.starts_with('#') && state.perform_test(kind, std::slice::from_ref(name))? {
+        return Ok(text);
+    }
+    let kind = if kind == "test" {
+        ErrorKind::UnknownTest
+    } else {
+        ErrorKind::UnknownFilter
+    };
+    Err(Error::new(kind, format!("`{text}`")))
+}
+
+fn has_decimal_items(state: &mut State<'_, '_>, input: &Value) -> Result<bool, Error> {
+    let decimals = collect(state, input, &mut |_, item| {
+        Ok(item
+            .downcast_object_ref::<Decimal>()
+            .is_some()
+            .then_some(item))
+    })?;
+    Ok(decimals.is_true())
+}
+
+/// Applies a filter that orders or chooses items to their numbers, and returns the items with their digits.
+fn order_decimals(state: &mut State<'_, '_>, name: &str, input: &Value) -> Result<Value, Error> {
+    let pairs = collect(state, input, &mut |_, item| {
+        Ok(Some(vec![to_number(&item), item].into()))
+    })?;
+    let by_number = Kwargs::from_iter([("attribute", Value::from("0"))]);
+    let result = state.apply_filter(name, &[pairs, by_number.into()])?;
+    match name {
+        "max" | "min" => result.get_item_by_index(1),
+        _ => collect(state, &result, &mut |_, pair| {
+            pair.get_item_by_index(1).map(Some)
+        }),
+    }
+}
+
+/// Also accepts a date without a time, and a Unix time in a string, as in forms and headers.
+fn time(value: &Value) -> Value {
+    let Some(text) = value.as_str().map(str::trim) else {
+        return to_number(value);
+    };
+    match text.parse::<f64>() {
+        Ok(seconds) if seconds.is_finite() => seconds.into(),
+        _ if text.len() == "2000-01-01".len() => format!("{text}T00:00").into(),
+        _ => text.into(),
+    }
+}

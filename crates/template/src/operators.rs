@@ -1,0 +1,221 @@
+//! Extends MiniJinja's operators and tests to absent values and decimals.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock};
+
+use minijinja::machinery::{Instruction, Instructions, eval, make_string_output};
+use minijinja::value::{Object, ValueKind};
+use minijinja::{AutoEscape, Environment, Error, State, Value};
+
+use crate::absent::{EmptySlice, is_absent, is_null_or_missing, or_empty_text};
+use crate::coercion::{tolerate, with_numbers};
+use crate::decimal::to_number;
+use crate::json::invalid;
+use crate::text;
+
+/// Adds the functions that compiled code calls in place of operators.
+pub(crate) fn add_to(environment: &mut Environment<'_>) {
+    for (name, instruction) in [
+        ("#+", Instruction::Add),
+        ("#-", Instruction::Sub),
+        ("#*", Instruction::Mul),
+        ("#/", Instruction::Div),
+        ("#//", Instruction::IntDiv),
+        ("#%", Instruction::Rem),
+        ("#**", Instruction::Pow),
+        ("#negate", Instruction::Neg),
+        ("#~", Instruction::StringConcat),
+        ("#slice", Instruction::Slice),
+        ("#in", Instruction::In),
+    ] {
+        let operator = Operator {
+            instruction,
+            code: OnceLock::new(),
+        };
+        environment.add_function(
+            name,
+            move |state: &mut State<'_, '_>, operands: &[Value]| operator.apply(state, operands),
+        );
+    }
+    environment.add_function("#number", to_number);
+    environment.add_function("#unpack", |value: Value, count: usize| {
+        // Splitting a blank string gives no item, or a blank one.
+        let is_blank_list = value.len().is_some_and(|length| length < count.min(2))
+            && is_absent(&value.get_item_by_index(0).unwrap_or_default());
+        if is_absent(&value) || is_blank_list {
+            vec![Value::UNDEFINED; count].into()
+        } else {
+            value
+        }
+    });
+    // A link of a chain such as `a < b < c`, whose right operand is also the next link's left one.
+    environment.add_function(
+        "#chain",
+        |state: &mut State<'_, '_>, left: Value, right: Value, name: &str| {
+            test(state, name, &[left, right.clone()]).map(|result| vec![result, right])
+        },
+    );
+}
+
+/// Performs a test, such as `odd` or `eq`.
+pub(crate) fn test(
+    state: &mut State<'_, '_>,
+    name: &str,
+    operands: &[Value],
+) -> Result<Value, Error> {
+    let perform = |state: &mut State<'_, '_>, operands: &[Value]| {
+        tolerate(operands, &mut |operands| {
+            state.perform_test(name, operands).map(Value::from)
+        })
+    };
+    match (name, operands) {
+        ("startingwith" | "endingwith", [text, affix]) => {
+            perform(state, &[or_empty_text(text), affix.clone()])
+        }
+        ("sameas", [left, right]) => perform(state, &[to_number(left), to_number(right)]),
+        ("in", [key, object]) if object.kind() == ValueKind::Map => {
+            perform(state, &[to_number(key), object.clone()])
+        }
+        (_, [value]) => perform(state, &[to_number(value)]),
+        // No string equals a number, so a long list needs no conversion.
+        (_, [left, right]) if left.as_str().is_some() => {
+            perform(state, &[left.clone(), to_number(right)])
+        }
+        (_, [left, right]) if left.as_object().is_some() && right.as_object().is_some() => {
+            state.consume_fuel(left.len().min(right.len()).unwrap_or(0) as u64 / 2)?;
+            with_numbers(state, operands, perform)
+        }
+        _ => with_numbers(state, operands, perform),
+    }
+}
+
+struct Operator {
+    instruction: Instruction<'static>,
+    /// A program that loads the operands and runs the instruction.
+    code: OnceLock<Instructions<'static>>,
+}
+
+/// The variables of an operator's program, which are named by their positions.
+#[derive(Debug)]
+struct Operands(Vec<Value>);
+
+impl Object for Operands {
+    fn get_value(self: &Arc<Self>, key: &Value) -> Option<Value> {
+        self.0.get(key.as_str()?.parse::<usize>().ok()?).cloned()
+    }
+}
+
+fn is_text_or_list(value: &Value) -> bool {
+    matches!(
+        value.kind(),
+        ValueKind::String | ValueKind::Seq | ValueKind::Iterable
+    )
+}
+
+impl Operator {
+    fn apply(&self, state: &mut State<'_, '_>, operands: &[Value]) -> Result<Value, Error> {
+        match (&self.instruction, operands) {
+            (Instruction::In, [_, container])
+                if !matches!(
+                    to_number(container).kind(),
+                    ValueKind::Number | ValueKind::Bool
+                ) =>
+            {
+                test(state, "in", operands)
+            }
+            (Instruction::StringConcat, [left, right]) => {
+                let [left, right] = [left, right].map(or_empty_text);
+                // Joining scalars is frequent, and needs neither escaping nor a charge for printing a list.
+                if *state.auto_escape() == AutoEscape::None
+                    && left.as_object().or(right.as_object()).is_none()
+                {
+                    return Ok(format!("{left}{right}").into());
+                }
+                self.run(state, &[left, right])
+            }
+            (Instruction::Slice, [value, ..]) if is_null_or_missing(value) => {
+                Ok(Value::from_object(EmptySlice))
+            }
+            (Instruction::Slice, [value, start, stop, step]) => {
+                let [start, stop, step] = [start, stop, step].map(|bound| {
+                    if is_absent(bound) {
+                        ().into()
+                    } else {
+                        to_number(bound)
+                    }
+                });
+                tolerate(&[to_number(value)], &mut |value| {
+                    self.run(state, &[&value[0], &start, &stop, &step].map(Value::clone))
+                })
+            }
+            (Instruction::Rem, [pattern, values])
+                if pattern.as_str().is_some_and(|text| text.contains('%')) =>
+            {
+                let values = if values.is_tuple() {
+                    values.try_iter()?.collect()
+                } else {
+                    vec![values.clone()]
+                };
+                tolerate(&[vec![pattern.clone()], values].concat(), &mut |operands| {
+                    text::printf(state, operands)
+                })
+            }
+            _ => tolerate(operands, &mut |operands| self.calculate(state, operands)),
+        }
+    }
+
+    fn calculate(&self, state: &State<'_, '_>, operands: &[Value]) -> Result<Value, Error> {
+        match (&self.instruction, operands) {
+            (Instruction::Add, [absent, other] | [other, absent])
+                if is_null_or_missing(absent) && is_text_or_list(other) =>
+            {
+                Ok(other.clone())
+            }
+            // Each loop with a condition counts its items in this way.
+            (Instruction::Add, [left, right])
+                if left.is_integer()
+                    && right.is_integer()
+                    && let Some(sum) = left
+                        .as_i64()
+                        .zip(right.as_i64())
+                        .and_then(|(left, right)| left.checked_add(right)) =>
+            {
+                Ok(sum.into())
+            }
+            _ => self.run(state, &operands.iter().map(to_number).collect::<Vec<_>>()),
+        }
+    }
+
+    /// Runs MiniJinja's own operator.
+    fn run(&self, state: &State<'_, '_>, operands: &[Value]) -> Result<Value, Error> {
+        let code = self.code.get_or_init(|| {
+            let mut code = Instructions::new("", "");
+            for name in ["0", "1", "2", "3"].into_iter().take(operands.len()) {
+                code.add(Instruction::Lookup(name));
+            }
+            code.add(self.instruction.clone());
+            code
+        });
+        let blocks = BTreeMap::new();
+        let variables = Value::from_object(Operands(operands.to_vec()));
+        let (result, inner) = eval(
+            state.env(),
+            code,
+            variables,
+            &blocks,
+            &mut make_string_output(&mut String::new()),
+            state.auto_escape().clone(),
+        )?;
+        let result = result.ok_or_else(|| invalid("the operator has no result"))?;
+        // The caller is already charged for the instructions, and for the size of a resulting string.
+        let charged = operands.len()
+            + 1
+            + result
+                .as_str()
+                .map_or(0, str::len)
+                .div_ceil(text::BYTES_PER_STEP);
+        let (consumed, _) = inner.fuel_levels().unwrap_or_default();
+        state.consume_fuel(consumed.saturating_sub(charged as u64))?;
+        Ok(result)
+    }
+}
