@@ -69,6 +69,9 @@ pub(crate) fn test(
         })
     };
     match (name, operands) {
+        ("eq" | "ne", [left, right]) if left.as_object().or(right.as_object()).is_none() => {
+            Ok(((left == right) == (name == "eq")).into())
+        }
         ("startingwith" | "endingwith", [text, affix]) => {
             perform(state, &[or_empty_text(text), affix.clone()])
         }
@@ -171,18 +174,22 @@ impl Operator {
             {
                 Ok(other.clone())
             }
-            // Each loop with a condition counts its items in this way.
-            (Instruction::Add, [left, right])
-                if left.is_integer()
-                    && right.is_integer()
-                    && let Some(sum) = left
-                        .as_i64()
-                        .zip(right.as_i64())
-                        .and_then(|(left, right)| left.checked_add(right)) =>
-            {
-                Ok(sum.into())
+            (_, [left, right]) if let Some(result) = self.on_integers(left, right) => {
+                Ok(result.into())
             }
             _ => self.run(state, &operands.iter().map(to_number).collect::<Vec<_>>()),
+        }
+    }
+
+    /// Avoids the cost of [`Self::run`] for the most frequent calculations.
+    fn on_integers(&self, left: &Value, right: &Value) -> Option<i64> {
+        let [left, right] =
+            [left, right].map(|value| value.is_integer().then(|| value.as_i64())?);
+        match self.instruction {
+            Instruction::Add => left?.checked_add(right?),
+            Instruction::Sub => left?.checked_sub(right?),
+            Instruction::Mul => left?.checked_mul(right?),
+            _ => None,
         }
     }
 

@@ -78,7 +78,7 @@ fn add_operands<'a>(expression: &'a Expr<'a>, found: &mut Vec<&'a Expr<'a>>) {
         Expr::UnaryOp(node) => found.push(&node.expr),
         Expr::BinOp(node) => found.extend([&node.left, &node.right]),
         Expr::Compare(node) => {
-            found.extend(node.ops.iter().map(|link| &link.expr).chain([&node.expr]))
+            found.extend(node.ops.iter().map(|link| &link.expr).chain([&node.expr]));
         }
         Expr::IfExpr(node) => found.extend(
             node.false_expr
