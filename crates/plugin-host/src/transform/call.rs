@@ -216,10 +216,12 @@ impl SandboxedProgram {
 
 impl Program for SandboxedProgram {
     fn run(&self, input: &Input) -> Result<Vec<Item>, ProgramError> {
-        let (code, limits) = (
-            self.compiled()?,
-            self.runtime.limits.of_body(input.event().body.len()),
-        );
+        let code = self.compiled()?;
+        let mut limits = self.runtime.limits.of_body(input.event().body.len());
+        // The template engine's wrappers around operators and filters take about as much fuel as the operations.
+        if self.code.is_none() {
+            limits.fuel = limits.fuel.saturating_mul(2);
+        }
         priority::lower(|| self.apply(code, &limits, input))
     }
 
