@@ -6,10 +6,15 @@ use hookgate_config::problem::{KeyPath, Problem, nearest_of_few};
 use hookgate_net::forward::RequestMode;
 
 use super::file::File;
-use super::pattern_lint::{impossible_name, impossible_type, never_matches};
+use super::pattern_lint::{
+    impossible_comparison, impossible_name, impossible_type, never_equals, never_matches,
+};
 use super::routes;
+use crate::reshape::script::Script;
 use crate::route::unmatched::Unmatched;
-use crate::route::{FilteredRoute, Route, RouteIndex, SYSTEM, can_match, fits};
+use crate::route::{
+    FilteredRoute, NOTIFICATION_PREFIX, Route, RouteIndex, SYSTEM, can_match, fits,
+};
 
 /// The properties of a source that routes depend on.
 pub struct RoutedSource<'a> {
@@ -78,8 +83,17 @@ pub(super) fn check(
     }
     let tenants: BTreeSet<_> = sources.iter().map(|source| source.tenant).collect();
     if !tenants.is_empty() {
-        for ((at, (route, _)), matched) in routes.iter().zip(&matched) {
+        for ((at, (route, filter)), matched) in routes.iter().zip(&matched) {
             problems.extend(unused_patterns(at, route, matched, &tenants));
+            for kind in filter.iter().flat_map(Script::compared_types) {
+                if !kind.starts_with(NOTIFICATION_PREFIX)
+                    && impossible_comparison(route, &kind).is_none()
+                    && let Some(hint) = matched.type_hint(&kind)
+                {
+                    problems
+                        .push(Problem::warning(at.then("when"), never_equals(&kind)).hint(hint));
+                }
+            }
         }
     }
     problems

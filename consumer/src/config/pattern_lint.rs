@@ -1,9 +1,10 @@
-//! Warns of a route's patterns that cannot match, whichever sources exist.
+//! Warns of a route's patterns and filters that cannot match, whichever sources exist.
 
 use hookgate_config::problem::KeyPath;
 
 use super::loader::Loader;
 use crate::notify::notification::NotificationKind;
+use crate::reshape::script::Script;
 use crate::route::{LIST_SEPARATOR, NOTIFICATION_PREFIX, Route, SYSTEM, fits};
 
 const EMPTY: &str = "give at least one pattern, or leave the setting out to match everything";
@@ -55,6 +56,39 @@ pub(super) fn check(route: &Route, is_owned: bool, at: &KeyPath, loader: &mut Lo
     );
     if route.names_notifications() && !route.names_source(SYSTEM) {
         loader.warn(at.then("source"), "this route matches no notification\nhint: remove this key, and compare `body.source` in `when`");
+    }
+}
+
+pub(super) fn check_filter(route: &Route, filter: &Script, at: &KeyPath, loader: &mut Loader<'_>) {
+    for warning in filter.warnings() {
+        loader.warn(at.clone(), warning);
+    }
+    for kind in filter.compared_types() {
+        if let Some(hint) = impossible_comparison(route, &kind) {
+            loader.warn(at.clone(), format!("{}\nhint: {hint}", never_equals(&kind)));
+        }
+    }
+}
+
+pub(super) fn never_equals(kind: &str) -> String {
+    format!(
+        "`event.type` is never `{}` in this route",
+        kind.escape_debug()
+    )
+}
+
+/// Returns a hint if no event of a route can have exactly this type.
+pub(super) fn impossible_comparison(route: &Route, kind: &str) -> Option<String> {
+    if kind.contains('*') {
+        Some("a comparison has no wildcard, so use `event.type.startswith(…)`".into())
+    } else if impossible_type(kind).is_some() {
+        Some("compare the whole type, as in 'github.push' or 'github.issues.opened'".into())
+    } else if kind.starts_with(NOTIFICATION_PREFIX) && !route.fits_type(SYSTEM, kind)
+        || !route.fits_type("", kind)
+    {
+        Some("add it to the route's `type`".into())
+    } else {
+        impossible_notification(kind)
     }
 }
 

@@ -135,14 +135,16 @@ fn filter(
         loader.warn(at.clone(), "a destination has `first_sequence`, so an excluded event leaves a gap that parks its key\nhint: exclude only whole keys");
     }
     // A stored route is applied even if it has an error. Its events must then be parked.
-    reshape::script(
+    let script = reshape::script(
         scope.file,
         source,
         (Format::Condition, ReshapeStep::Filter),
         at,
         loader,
     )
-    .unwrap_or_else(Script::invalid_filter)
+    .unwrap_or_else(Script::invalid_filter);
+    pattern_lint::check_filter(route, &script, at, loader);
+    script
 }
 
 fn read_all(scope: RouteScope<'_>, loader: &mut Loader<'_>) -> Vec<(KeyPath, FilteredRoute)> {

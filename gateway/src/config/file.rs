@@ -398,7 +398,7 @@ pub(crate) struct Source {
     /// With `false`, messages have the flag `metadata-only`. Default `true`.
     pub store_bodies: Option<bool>,
     /// Up to 16 JSON pointers into the body, such as `"/data/object/customer"`, by whose values `hookgate history search
-    /// --field` finds later events. Default: none.
+    /// --field` finds later events. A form is read as in a filter. Default: none.
     pub search: Vec<String>,
     /// The IP addresses or CIDR ranges from which deliveries are accepted. Others get 403 before their body is read. Behind a
     /// proxy, this needs `server.trusted_proxies`. Default: all addresses.

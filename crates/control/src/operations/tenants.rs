@@ -204,8 +204,13 @@ impl Control {
             if row.document.len() > MAX_DOCUMENT.max(size) {
                 return Err(ApiError::conflict("the tenant's settings and secrets would exceed 1 MiB\nhint: delete an object first"));
             }
+            let concerns_routes = document.routes != before.routes
+                || checked.as_ref().and_then(|path| path.keys().first()).is_some_and(|key| key == "routes");
             if let Some(checked) = checked {
                 outcome.warnings = self.validate(name, &document, &checked)?;
+            }
+            if concerns_routes {
+                outcome.warnings.extend(self.routing_of(name, &document).warnings);
             }
             Ok((outcome, (document != before).then_some(audit)))
         })

@@ -183,6 +183,27 @@ fn each_mistaken_pattern_of_a_route_is_a_warning() {
 }
 
 #[test]
+fn a_filter_that_cannot_mean_what_it_says_is_a_warning() {
+    let route = |filter: &str| format!("[[routes]]\nwhen = \"{filter}\"\nto = ['audit']");
+    for (filter, part) in [
+        ("{'body': {'ref': 'main'}}", "routes[0].when"),
+        ("event.typ == 'github.push'", "did you mean `type`"),
+        ("event.type == 'push'", "whole type"),
+        ("event.type == 'github.*'", "no wildcard"),
+        (
+            "event.type in ['github.push', 'invoice.paid']",
+            "never `invoice.paid`",
+        ),
+    ] {
+        assert_only(&route(filter), Severity::Warning, &[part]);
+    }
+    assert_eq!(
+        report(&route("event.type != 'github.ping'")).iter().count(),
+        0
+    );
+}
+
+#[test]
 fn a_route_for_one_type_of_a_source_without_types_is_a_warning() {
     let text =
         "[[routes]]\ntype = 'hmac.paid'\nto = []\n[tenants.acme.sources.shop]\nplugin = 'hmac'\n";
