@@ -8,12 +8,13 @@ pub(super) mod store;
 use std::io::Write;
 use std::num::NonZeroUsize;
 
-use clap::{Args, Subcommand};
+use clap::{ArgMatches, Args, FromArgMatches, Subcommand};
 use hookgate_config::units::{Moment, Period, flag};
 use hookgate_message::escape;
 
 use super::source::WorkerLocator;
 use super::{CommandError, failed, runtime};
+use crate::clock::wall_ms;
 use crate::history::WorkerHistory;
 use crate::parking::command::{Command, CommandKind, DetailedReport, KeyFilter, Row, SkipUnit};
 pub use replay::ReplayCommand;
@@ -80,8 +81,37 @@ pub struct CommonArgs<L: WorkerLocator> {
     json: bool,
 }
 
+/// The period of a [`KeyFilter`]'s flags. The filter's own numbers do not distinguish a date from its midnight.
+#[derive(Debug)]
+struct TypedPeriod(Period);
+
+impl FromArgMatches for TypedPeriod {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        let now = wall_ms();
+        let moment = |id| Moment::parse(matches.get_raw(id)?.next()?.to_str()?, now).ok();
+        Ok(Self(Period::new(moment("since"), moment("until"))))
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        Self::from_arg_matches(matches).map(|period| *self = period)
+    }
+}
+
+impl Args for TypedPeriod {
+    fn augment_args(command: clap::Command) -> clap::Command {
+        command
+    }
+
+    fn augment_args_for_update(command: clap::Command) -> clap::Command {
+        command
+    }
+}
+
 #[derive(Debug, Args)]
 pub struct Selection {
+    // This field comes first, because `filter` removes the values that it reads.
+    #[command(flatten)]
+    period: TypedPeriod,
     #[command(flatten)]
     filter: KeyFilter,
     /// Select only the events that are parked for this destination alone
@@ -158,13 +188,11 @@ impl Selection {
         let period = match what {
             // A script may rely on equal dates removing nothing.
             CommandKind::Skip | CommandKind::Drop => Period { since, until },
-            _ => Period::new(
-                since.map(Moment::day_or_exact),
-                until.map(Moment::day_or_exact),
-            ),
+            _ => self.period.0,
         };
         flag::warn(period.warning());
         KeyFilter {
+            since: period.since,
             until: period.until,
             ..self.filter.clone()
         }
@@ -335,5 +363,30 @@ impl<L: WorkerLocator> CommonArgs<L> {
             true => print::json(&serde_json::json!({ "records": records }), out),
             false => print::audit(&records, limit, out),
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn equal_dates_select_a_day_but_equal_midnights_select_nothing() {
+        for (time, what, hours) in [
+            ("2026-01-31", CommandKind::Retry, 24),
+            ("2026-01-31", CommandKind::Drop, 0),
+            ("2026-01-31T00:00:00Z", CommandKind::Retry, 0),
+        ] {
+            let matches = Selection::augment_args(clap::Command::new("parked"))
+                .get_matches_from(["parked", "--since", time, "--until", time]);
+            let filter = Selection::from_arg_matches(&matches)
+                .unwrap()
+                .filter_for(what);
+            assert_eq!(
+                filter.until.unwrap() - filter.since.unwrap(),
+                hours * 3_600_000,
+                "{time}"
+            );
+        }
     }
 }

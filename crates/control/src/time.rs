@@ -101,7 +101,7 @@ impl<'de> Deserialize<'de> for JobRate {
         let text = typed_text(from)?;
         Ok(Self {
             per_second: EventRate::parse_whole(&text).map_err(de::Error::custom)?,
-            warning: unit_warning(&text),
+            warning: EventRate::whole_warning(&text),
         })
     }
 }

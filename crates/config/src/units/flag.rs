@@ -2,16 +2,16 @@
 
 use std::io::Write as _;
 
-use super::{EventRate, Moment, unit_warning};
+use super::{EventRate, Moment};
 
 /// Parses the value of `--since` or `--until`.
 pub fn time(text: &str, now: u64) -> Result<Moment, &'static str> {
-    Moment::parse(text, now).inspect(|_| warn(unit_warning(text)))
+    Moment::parse(text, now).inspect(|_| warn(Moment::warning(text)))
 }
 
 /// Parses the value of `--rate` into events per second.
 pub fn rate(text: &str) -> Result<u32, &'static str> {
-    EventRate::parse_whole(text).inspect(|_| warn(unit_warning(text)))
+    EventRate::parse_whole(text).inspect(|_| warn(EventRate::whole_warning(text)))
 }
 
 /// Prints a warning about a flag, if there is one.

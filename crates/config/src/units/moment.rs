@@ -2,7 +2,7 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
-use super::parse_duration;
+use super::{parse_duration, unit_warning};
 
 const MINUTE: u64 = 60_000;
 const DAY: u64 = 24 * 60 * MINUTE;
@@ -26,9 +26,9 @@ impl Moment {
         let today = now - now % DAY;
         match text.to_ascii_lowercase().as_str() {
             "now" | "just now" => Some(Self::exact(now)),
-            "yesterday" => Some(Self::day_or_exact(today.saturating_sub(DAY))),
-            "today" => Some(Self::day_or_exact(today)),
-            "tomorrow" => Some(Self::day_or_exact(today + DAY)),
+            "yesterday" => Some(Self::day(today.saturating_sub(DAY))),
+            "today" => Some(Self::day(today)),
+            "tomorrow" => Some(Self::day(today + DAY)),
             lower => {
                 // The unit of an age keeps its case.
                 let age = &text[..lower.strip_suffix(" ago").unwrap_or(lower).len()];
@@ -47,11 +47,20 @@ impl Moment {
             .or_else(|| calendar_time(&text))
     }
 
-    /// Converts milliseconds since the Unix epoch. Midnight stands for its day.
-    pub fn day_or_exact(millis: u64) -> Self {
+    /// Returns a warning, with a hint on its second line, if a valid time may not mean what was intended.
+    pub fn warning(text: &str) -> Option<&'static str> {
+        match text.trim() {
+            "0" => Some(
+                "`0` is an age, so it means now\nhint: leave the value out for no limit, or write `now`",
+            ),
+            _ => unit_warning(text),
+        }
+    }
+
+    fn day(millis: u64) -> Self {
         Self {
             millis,
-            is_day: millis.is_multiple_of(DAY),
+            is_day: true,
         }
     }
 

@@ -5,7 +5,10 @@ use std::time::Duration;
 
 use serde::{Deserialize, Deserializer, de};
 
-use super::parse_duration;
+use super::{parse_duration, unit_warning};
+
+/// A smaller difference between two rates is an error of floating-point arithmetic.
+const TOLERANCE: f64 = 1e-9;
 
 /// A number of events per period of time.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -38,12 +41,20 @@ impl EventRate {
             clippy::cast_sign_loss,
             reason = "the cast rounds down and saturates"
         )]
-        match rate.per_second() as u32 {
+        match (rate.per_second() + TOLERANCE) as u32 {
             0 if rate.events > 0.0 => {
                 Err("the rate must be at least 1 per second, or 0 for no limit")
             }
             whole => Ok(whole),
         }
+    }
+
+    /// Returns a warning, with a hint on its second line, if [`Self::parse_whole`] changes the rate or its unit is ambiguous.
+    pub fn whole_warning(text: &str) -> Option<&'static str> {
+        let lost = Self::parse(text)?.per_second() - f64::from(Self::parse_whole(text).ok()?);
+        (lost > TOLERANCE)
+            .then_some("the rate is rounded down to a whole number per second\nhint: for example, 100/m becomes 60/m")
+            .or_else(|| unit_warning(text))
     }
 
     /// Returns the average number of events per second.

@@ -93,3 +93,24 @@ fn a_slow_rate_never_becomes_unlimited() {
         ["0", "100 per second", "100/m", "30/m"].map(|text| EventRate::parse_whole(text).ok());
     assert_eq!(rates, [Some(0), Some(100), Some(1), None]);
 }
+
+#[test]
+fn a_rounded_rate_and_the_time_zero_get_warnings() {
+    for (text, part) in [
+        ("100/m", "rounded"),
+        ("1.5", "rounded"),
+        ("600/M", "minutes"),
+    ] {
+        assert!(
+            EventRate::whole_warning(text).unwrap().contains(part),
+            "{text}"
+        );
+    }
+    assert_eq!(
+        ["0", "120/m", "7/70ms"].map(EventRate::whole_warning),
+        [None; 3]
+    );
+    assert_eq!(moment("0"), moment("now"));
+    assert!(Moment::warning("0").unwrap().contains("means now"));
+    assert_eq!(Moment::warning("now"), None);
+}

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use data_encoding::BASE64;
-use hookgate_config::units::{Period, unit_warning};
+use hookgate_config::units::{Moment, Period};
 use hookgate_history::{self as history, EventSummary, Filter, HistoryStore, Order, State};
 use hookgate_message::Message;
 use serde::{Deserialize, Serialize};
@@ -87,7 +87,7 @@ impl EventFilter {
     pub fn warnings(&self, now: u64) -> Vec<Finding> {
         [("since", &self.since), ("until", &self.until)]
             .into_iter()
-            .filter_map(|(field, end)| time::warning(field, unit_warning(end.as_ref()?.text()?)))
+            .filter_map(|(field, end)| time::warning(field, Moment::warning(end.as_ref()?.text()?)))
             .chain(time::warning("until", self.period(now).warning()))
             .collect()
     }
