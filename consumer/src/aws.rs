@@ -6,7 +6,7 @@ use std::time::Duration;
 use aws_config::retry::RetryConfig;
 use aws_config::timeout::TimeoutConfig;
 use aws_config::{BehaviorVersion, Region, SdkConfig};
-use aws_sdk_sqs::config::{Credentials, SharedCredentialsProvider};
+use aws_sdk_sqs::config::{Credentials, SharedCredentialsProvider, SharedHttpClient};
 use aws_smithy_http_client::Builder;
 use aws_smithy_http_client::tls::{Provider, rustls_provider::CryptoMode};
 use hookgate_net::aws::AwsHttpClient;
@@ -52,18 +52,12 @@ impl ClientSettings<'_> {
 
     /// Like [`Self::config`], with `aws.proxy`.
     pub(crate) async fn config_through(self, proxy: Option<Proxy>) -> SdkConfig {
-        let client = match proxy {
-            Some(_) => AwsHttpClient::client(self.timeout, None, proxy),
-            None => Builder::new()
-                .tls_provider(Provider::Rustls(CryptoMode::Ring))
-                .build_https(),
-        };
         let timeouts = TimeoutConfig::builder()
             .operation_timeout(self.timeout)
             .connect_timeout(CONNECT)
             .build();
         let mut loader = aws_config::defaults(BehaviorVersion::latest())
-            .http_client(client)
+            .http_client(http_client(self.timeout, proxy))
             .retry_config(self.retry)
             .timeout_config(timeouts);
         if let Some(region) = self.region {
@@ -77,6 +71,16 @@ impl ClientSettings<'_> {
             loader = loader.credentials_provider(SharedCredentialsProvider::new(of));
         }
         loader.load().await
+    }
+}
+
+/// Creates an HTTP client with its own connections.
+pub(crate) fn http_client(timeout: Duration, proxy: Option<Proxy>) -> SharedHttpClient {
+    match proxy {
+        Some(_) => AwsHttpClient::client(timeout, None, proxy),
+        None => Builder::new()
+            .tls_provider(Provider::Rustls(CryptoMode::Ring))
+            .build_https(),
     }
 }
 

@@ -111,6 +111,12 @@ impl Deliver for Merge {
             .unwrap_or_else(|_| Err(Failure::unavailable("the event's batch was not written")))
     }
 
+    fn reconnect(&self) {
+        if let MergeTarget::Stage(stage) = &self.settings.target {
+            stage.client.reconnect();
+        }
+    }
+
     fn pace(&self) -> Option<&Pace> {
         Some(&self.pace)
     }

@@ -1,12 +1,14 @@
 //! A destination of workers and relays that sends to an SQS FIFO queue. Messages use the gateway's format, so a worker
 //! can consume them.
 
+use std::sync::Arc;
 use std::time::Duration;
 
+use arc_swap::ArcSwapOption;
 use aws_config::retry::RetryConfig;
-use aws_sdk_sqs::Client;
 use aws_sdk_sqs::error::ProvideErrorMetadata as _;
 use aws_sdk_sqs::types::MessageAttributeValue;
+use aws_sdk_sqs::{Client, Config};
 use bytes::Bytes;
 use data_encoding::HEXLOWER;
 use hookgate_message::{
@@ -16,22 +18,29 @@ use hookgate_message::{
 use hookgate_net::proxy::Proxy;
 use ring::digest::{SHA256, digest};
 use tokio::sync::OnceCell;
+use tokio::time::Instant;
 
 use super::Deliver;
 use super::pace::Pace;
-use crate::aws::ClientSettings;
+use crate::aws::{ClientSettings, http_client};
 use crate::broker::sqs::{QueueSettings, failed};
 use crate::outcome::{FailedAttempt, Failure};
 
 /// The error codes with which SQS rejects an individual message. Any other error would affect every message.
 const REFUSALS: [&str; 2] = ["InvalidMessageContents", "InvalidParameterValue"];
 
+/// The age at which a client and its connections are replaced, so that a change of DNS takes effect.
+const MAX_AGE: Duration = Duration::from_mins(1);
+
 /// A destination that sends events to an SQS FIFO queue.
 pub struct Queue {
     settings: QueueSettings,
     timeout: Duration,
     proxy: Option<Proxy>,
-    client: OnceCell<Client>,
+    /// Outlasts the clients, because it caches the credentials.
+    config: OnceCell<Config>,
+    /// The client, and the time of its creation.
+    client: ArcSwapOption<(Client, Instant)>,
     pace: Pace,
     role: QueueRole,
 }
@@ -79,7 +88,8 @@ impl Queue {
                 .with(QueueSettings::ambient_region(url), None),
             timeout,
             proxy,
-            client: OnceCell::new(),
+            config: OnceCell::new(),
+            client: ArcSwapOption::empty(),
             pace,
             role: QueueRole::Relay,
         }
@@ -94,7 +104,21 @@ impl Queue {
         }
     }
 
-    async fn client(&self) -> &Client {
+    async fn client(&self) -> Client {
+        let config = self.config().await;
+        if let Some((client, created)) = self.client.load().as_deref()
+            && created.elapsed() < MAX_AGE
+        {
+            return client.clone();
+        }
+        let connections = http_client(self.timeout, self.proxy.clone());
+        let client = Client::from_conf(config.to_builder().http_client(connections).build());
+        self.client
+            .store(Some(Arc::new((client.clone(), Instant::now()))));
+        client
+    }
+
+    async fn config(&self) -> &Config {
         let calls = ClientSettings {
             region: self.settings.region.as_deref(),
             endpoint: self.settings.endpoint.as_deref(),
@@ -102,10 +126,10 @@ impl Queue {
             timeout: self.timeout,
             retry: RetryConfig::disabled(),
         };
-        self.client
+        self.config
             .get_or_init(|| async {
                 let shared = Box::pin(calls.config_through(self.proxy.clone())).await;
-                Client::from_conf(self.settings.client_config(&shared))
+                self.settings.client_config(&shared)
             })
             .await
     }
@@ -165,6 +189,10 @@ impl Deliver for Queue {
                 },
             }
         })
+    }
+
+    fn reconnect(&self) {
+        self.client.store(None);
     }
 
     fn pace(&self) -> Option<&Pace> {
@@ -307,5 +335,26 @@ mod tests {
         assert!(!rejected.unwrap_err().failure.may_pass());
         to.breaker.acquire().await.failed();
         assert!(to.breaker.is_open());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_client_is_replaced_at_its_maximum_age_and_for_a_probe() {
+        let queue = Queue::new(
+            "http://127.0.0.1:1/0/a.fifo",
+            MAX_AGE,
+            Pace::new(1, 0),
+            None,
+        );
+        let config = Config::builder().behavior_version_latest().build();
+        queue.config.set(config).unwrap();
+        let is_current =
+            async |client: &Client| std::ptr::eq(client.config(), queue.client().await.config());
+        let first = queue.client().await;
+        assert!(is_current(&first).await);
+        tokio::time::sleep(MAX_AGE).await;
+        assert!(!is_current(&first).await);
+        let second = queue.client().await;
+        queue.reconnect();
+        assert!(!is_current(&second).await);
     }
 }

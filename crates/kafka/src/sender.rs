@@ -11,6 +11,7 @@ use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProdu
 use kafka_protocol::messages::{ApiKey, ProduceRequest, ProduceResponse};
 use kafka_protocol::records::{self, Compression, RecordBatchEncoder, RecordEncodeOptions};
 use tokio::sync::{mpsc, oneshot};
+use tokio::time::Instant;
 
 use crate::connection::{Connection, within};
 use crate::error::{ProduceError, check_code};
@@ -24,6 +25,8 @@ const QUEUE_LENGTH: usize = 1024;
 const GRACE: Duration = Duration::from_secs(10);
 /// Idle connections are closed before a NAT gateway or a load balancer silently drops them.
 const IDLE: Duration = Duration::from_secs(120);
+/// The age at which a connection is replaced, so that a change of DNS takes effect.
+const MAX_AGE: Duration = Duration::from_mins(10);
 
 /// A record to send.
 pub struct Record {
@@ -61,7 +64,8 @@ type Batches = BTreeMap<i32, Vec<QueuedRecord>>;
 pub(crate) struct BrokerSender {
     address: BrokerAddress,
     settings: Arc<ProducerSettings>,
-    connection: Option<Connection>,
+    /// The connection, and the time at which it expires.
+    connection: Option<(Connection, Instant)>,
 }
 
 impl BrokerSender {
@@ -130,15 +134,14 @@ impl BrokerSender {
     /// `throttle_time_ms` is ignored: the records are stored, and the broker itself delays the connection's next request.
     async fn exchange(&mut self, batches: &Batches) -> Result<ProduceResponse, ProduceError> {
         let (address, settings) = (&self.address, &*self.settings);
-        let mut connection = match self.connection.take() {
-            Some(connection) => connection,
-            None => {
-                within(
-                    settings.connect_timeout,
-                    address,
-                    Connection::open(address, settings),
+        let (mut connection, expiry) = match self.connection.take() {
+            Some((connection, expiry)) if Instant::now() < expiry => (connection, expiry),
+            _ => {
+                let open = Connection::open(address, settings);
+                (
+                    within(settings.connect_timeout, address, open).await?,
+                    Instant::now() + MAX_AGE,
                 )
-                .await?
             }
         };
         let call = async {
@@ -149,7 +152,16 @@ impl BrokerSender {
             }
         };
         let response = within(settings.timeout.saturating_add(GRACE), address, call).await?;
-        self.connection = Some(connection);
+        // A broker that serves none of the partitions may no longer be the one that has this name.
+        let is_unavailable = |partition: &i32| {
+            matches!(
+                result_of(&response, *partition, &settings.topic),
+                Err(ProduceError::Unavailable(_))
+            )
+        };
+        if !batches.keys().all(is_unavailable) {
+            self.connection = Some((connection, expiry));
+        }
         Ok(response)
     }
 }
@@ -218,5 +230,54 @@ fn wire_record(record: &Record, index: i32) -> records::Record {
         headers: headers
             .map(|(name, value)| ((*name).into(), Some(value.clone())))
             .collect(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use hookgate_backends::kafka::{Kafka, TOPIC};
+
+    use super::*;
+
+    /// Sends a record, and returns the expiry of the connection that is kept.
+    async fn send(sender: &mut BrokerSender) -> Option<Instant> {
+        let record = Arc::new(Record {
+            key: "a".into(),
+            value: "1".into(),
+            headers: Vec::new(),
+            timestamp: 0,
+        });
+        let queued = QueuedRecord {
+            record: Arc::downgrade(&record),
+            partition: 0,
+            reply: oneshot::channel().0,
+        };
+        sender.exchange(&[(0, vec![queued])].into()).await.unwrap();
+        sender.connection.as_ref().map(|(_, expiry)| *expiry)
+    }
+
+    #[tokio::test]
+    async fn a_connection_is_reused_until_it_expires_or_its_broker_serves_nothing() {
+        let kafka = Kafka::start().unwrap();
+        kafka.control("leader 1").unwrap();
+        let mut sender = BrokerSender {
+            address: kafka.broker().parse().unwrap(),
+            settings: Arc::new(ProducerSettings {
+                brokers: Vec::new(),
+                topic: TOPIC.into(),
+                tls: None,
+                sasl: None,
+                timeout: IDLE,
+                connect_timeout: IDLE,
+                metadata_max_age: IDLE,
+            }),
+            connection: None,
+        };
+        let first = send(&mut sender).await;
+        assert_eq!(send(&mut sender).await, first);
+        sender.connection.as_mut().unwrap().1 = Instant::now();
+        assert!(send(&mut sender).await > first);
+        kafka.control("leader 2").unwrap();
+        assert_eq!(send(&mut sender).await, None);
     }
 }

@@ -92,7 +92,7 @@ pub(crate) struct Stage {
     settings: StageSettings,
     environment: OnceCell<SdkConfig>,
     credentials: Mutex<Option<Credentials>>,
-    client: LazyClient,
+    pub(super) client: LazyClient,
 }
 
 impl Stage {
