@@ -153,9 +153,14 @@ impl Breaker {
         self.circuit.is_open()
     }
 
-    /// Returns whether attempts have to wait for the circuit, or for the destination's `Retry-After`.
+    /// Returns whether any attempts have to wait for the circuit, or for the destination's `Retry-After`.
     pub(crate) fn is_blocking(&self) -> bool {
         self.is_open() || self.throttle.is_held()
+    }
+
+    /// Like [`Self::is_blocking`], for the attempts of one tenant.
+    pub(crate) fn blocks(&self, tenant: &str) -> bool {
+        self.is_open() || self.throttle.holds(tenant)
     }
 
     /// Returns whether attempts wait for [`Self::resume`].
@@ -174,8 +179,13 @@ impl Breaker {
         self.changed.notify_waiters();
     }
 
-    /// Closes the circuit, whether it was open or paused.
+    /// Closes the circuit, whether it was open or paused, and stops waiting for the destination's `Retry-After`.
     pub fn resume(&self) {
+        self.throttle.lift();
+        self.close_circuit();
+    }
+
+    pub(crate) fn close_circuit(&self) {
         let mut times = self.interruptions();
         let length = times.paused_at.take().map(|since| since.elapsed());
         times.ended_pauses += length.unwrap_or_default();

@@ -163,8 +163,12 @@ impl Deliver for ConfiguredDestination {
     }
 
     fn reconnect(&self) {
-        if let Self::Http(http) = self {
-            http.reconnect();
+        match self {
+            Self::Http(http) => http.reconnect(),
+            Self::Merge(merge) => merge.reconnect(),
+            Self::Queue(queue) => queue.reconnect(),
+            // A failure has already closed their connections.
+            Self::Postgres(_) | Self::Kafka(_) | Self::Unavailable(_) => {}
         }
     }
 
@@ -275,6 +279,13 @@ pub(crate) fn report<T>(permit: AttemptPermit<'_>, outcome: &Result<T, FailedAtt
         .is_err_and(|failed| failed.has_advanced && !matches!(failed.failure, Failure::Gone(_)))
     {
         return permit.succeeded();
+    }
+    // The hold spaces the attempts. An open circuit would also stop the tenants that are not limited.
+    if outcome
+        .as_ref()
+        .is_err_and(|failed| failed.rate_limit_delay().is_some())
+    {
+        return;
     }
     match outcome
         .as_ref()

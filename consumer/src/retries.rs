@@ -46,8 +46,7 @@ pub(crate) struct Retries {
     /// The destination's number of deliveries at the previous failure, or before the first attempt.
     deliveries: u64,
     clock: Option<FailureClock>,
-    /// Whether an operator is waiting for the result. Every HTTP failure then counts, so that the command ends,
-    /// except for a 429 that says when to continue.
+    /// Whether an operator is waiting for the result. Every HTTP failure then counts, so that the command ends.
     is_replay: bool,
 }
 
@@ -160,7 +159,7 @@ impl Retries {
         }
         let before = std::mem::replace(&mut self.deliveries, breaker.deliveries());
         let counts = match failed.counting {
-            _ if self.is_replay && max_age.is_some() && failed.rate_limit_delay().is_none() => true,
+            _ if self.is_replay && max_age.is_some() => true,
             Counting::Always => true,
             Counting::WhileCircuitIsClosed => !breaker.is_open(),
             Counting::WhileOthersSucceed => self.deliveries != before,

@@ -1,10 +1,11 @@
 //! Holds a destination's attempts for the time that a 429 response has requested with `Retry-After`.
 //!
 //! The response does not say whether the limit applies to the key, the tenant or the whole destination. An event of another
-//! key is therefore sent as a probe, and its success ends the hold. The limited event then still waits for its own backoff.
-//! A probe of a limited tenant says nothing about other tenants, so one probe of another tenant may follow it.
+//! key is therefore sent as a probe. Its success releases its own tenant, and all tenants that have had no 429. The limited
+//! event then still waits for its own backoff. A probe of a limited tenant says nothing about other tenants, so one probe of
+//! another tenant may follow its 429.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -22,7 +23,16 @@ const SAME_TENANT_DELAY: Duration = Duration::from_millis(100);
 /// How long an event that has failed before leaves the probe to events that are more likely to succeed.
 const FAILED_EVENT_DELAY: Duration = Duration::from_secs(1);
 
-/// Identifies an ordering key and its tenant without an allocation. A collision affects only the choice of a probe.
+/// The time between a probe that has failed without a 429 and the next one.
+const PROBE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A tenant that has been held for less time than this keeps its places in a backlog's drain.
+const MIN_POSTPONEMENT: Duration = Duration::from_secs(1);
+
+/// The longest time for which a postponed key can miss the early end of a hold.
+const MAX_POSTPONEMENT: Duration = Duration::from_secs(30);
+
+/// Identifies an ordering key and its tenant without an allocation. A collision can only delay an event.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct KeyDigest {
     tenant: u64,
@@ -49,25 +59,76 @@ enum ProbeKind {
     OtherTenant,
 }
 
+#[derive(Debug, Clone, Copy)]
+struct HoldProbe {
+    id: u64,
+    key: u64,
+    kind: ProbeKind,
+}
+
+/// The hold of a tenant that has had a 429.
+#[derive(Debug)]
+struct TenantHold {
+    since: Instant,
+    until: Instant,
+    /// Whether the tenant's probe has had a 429 too.
+    is_confirmed: bool,
+}
+
 #[derive(Debug)]
 struct DestinationHold {
-    until: Instant,
-    limited_tenants: BTreeSet<u64>,
-    limited_keys: BTreeSet<u64>,
-    /// The random id and the kind of the probe in flight.
-    probe: Option<(u64, ProbeKind)>,
-    failed_probe: Option<ProbeKind>,
+    /// The end of the hold of all tenants, unless it has ended.
+    until: Option<Instant>,
+    /// The greatest kind of probe that has had a 429 during the hold of all tenants.
+    limited_probe: Option<ProbeKind>,
+    tenants: BTreeMap<u64, TenantHold>,
+    /// The keys that may not probe, each until a time.
+    excluded_keys: BTreeMap<u64, Instant>,
+    /// The probe in flight.
+    probe: Option<HoldProbe>,
+    next_probe: Instant,
 }
 
 impl DestinationHold {
-    /// Returns the kind of probe that the tenant can make now, if any.
+    /// Removes the parts that have expired. Returns whether nothing is left.
+    fn expire(&mut self, now: Instant) -> bool {
+        self.until.take_if(|until| *until <= now);
+        self.limited_probe.take_if(|_| self.until.is_none());
+        self.tenants.retain(|_, tenant| tenant.until > now);
+        self.until.is_none() && self.tenants.is_empty()
+    }
+
+    /// Returns the ends of the holds that apply to a tenant.
+    fn ends(&self, tenant: u64) -> impl Iterator<Item = Instant> {
+        let own = self.tenants.get(&tenant).map(|own| own.until);
+        self.until.into_iter().chain(own)
+    }
+
+    fn applies_to(&self, tenant: u64) -> bool {
+        self.ends(tenant).next().is_some()
+    }
+
+    /// Returns the kind of probe that the tenant can make next, if any.
     fn probe_for(&self, tenant: u64) -> Option<ProbeKind> {
-        let kind = if self.limited_tenants.contains(&tenant) {
-            ProbeKind::SameTenant
-        } else {
-            ProbeKind::OtherTenant
+        let kind = match self.tenants.get(&tenant) {
+            Some(own) if own.is_confirmed => return None,
+            Some(_) => ProbeKind::SameTenant,
+            None => self.until.and(Some(ProbeKind::OtherTenant))?,
         };
-        (self.probe.is_none() && self.failed_probe < Some(kind)).then_some(kind)
+        (self.probe.is_none() && self.limited_probe < Some(kind)).then_some(kind)
+    }
+
+    fn earliest_probe(&self, key: KeyDigest) -> Instant {
+        let excluded = self.excluded_keys.get(&key.key);
+        excluded.map_or(self.next_probe, |until| self.next_probe.max(*until))
+    }
+
+    /// Keeps a key from probing for the rest of its hold.
+    fn exclude(&mut self, key: KeyDigest) {
+        let now = Instant::now();
+        self.excluded_keys.retain(|_, until| *until > now);
+        let until = self.ends(key.tenant).max().unwrap_or(now);
+        self.excluded_keys.insert(key.key, until);
     }
 }
 
@@ -93,7 +154,7 @@ impl Throttle {
     /// Locks the hold, after removing it if it has expired.
     fn current(&self) -> MutexGuard<'_, Option<DestinationHold>> {
         let mut hold = self.hold.lock().unwrap_or_else(PoisonError::into_inner);
-        hold.take_if(|hold| hold.until <= Instant::now());
+        hold.take_if(|hold| hold.expire(Instant::now()));
         self.may_be_held.store(hold.is_some(), Relaxed);
         hold
     }
@@ -102,8 +163,40 @@ impl Throttle {
         self.may_be_held.load(Relaxed) && self.current().as_ref().is_some_and(condition)
     }
 
+    /// Returns whether any tenant is held.
     pub fn is_held(&self) -> bool {
         self.is_held_and(|_| true)
+    }
+
+    pub fn holds(&self, tenant: &str) -> bool {
+        self.is_held_and(|hold| hold.applies_to(digest(tenant)))
+    }
+
+    /// Returns whether the tenant is held for a 429 of its own.
+    pub fn has_limited(&self, tenant: &str) -> bool {
+        self.is_held_and(|hold| hold.tenants.contains_key(&digest(tenant)))
+    }
+
+    /// Ends the hold for all tenants.
+    pub(super) fn lift(&self) {
+        *self.current() = None;
+        self.changed.notify_waiters();
+    }
+
+    /// Returns how long a key of a limited tenant should make way for other tenants, if they could send and it cannot. The
+    /// time grows with the age of the hold, because each postponement costs a write.
+    pub fn postponement(&self, tenant: &str, key: &str) -> Option<Duration> {
+        let current = self.may_be_held.load(Relaxed).then(|| self.current())?;
+        let hold = current.as_ref()?;
+        let key = KeyDigest::new(tenant, key);
+        let own = hold.tenants.get(&key.tenant)?;
+        let now = Instant::now();
+        let age = now - own.since;
+        let stays = age < MIN_POSTPONEMENT
+            || hold.limited_probe == Some(ProbeKind::OtherTenant)
+            || hold.probe.is_some_and(|probe| probe.key == key.key)
+            || (hold.probe_for(key.tenant).is_some() && hold.earliest_probe(key) <= now);
+        (!stays).then(|| age.min(own.until - now).min(MAX_POSTPONEMENT))
     }
 
     /// Returns whether a hold is waiting for a probe of another tenant, and `tenant` is one.
@@ -128,27 +221,30 @@ impl Throttle {
 
     /// Returns the id of the event's probe, or `None` when the hold has ended.
     async fn wait(&self, key: KeyDigest, has_failed: bool) -> Option<u64> {
-        let arrived = Instant::now();
-        let probe_time = |kind| match kind {
-            ProbeKind::SameTenant if has_failed => arrived + FAILED_EVENT_DELAY + SAME_TENANT_DELAY,
-            ProbeKind::OtherTenant if has_failed => arrived + FAILED_EVENT_DELAY,
-            ProbeKind::SameTenant => arrived + SAME_TENANT_DELAY,
-            ProbeKind::OtherTenant => arrived,
-        };
+        let ready = Instant::now() + FAILED_EVENT_DELAY * u32::from(has_failed);
         loop {
             let changed = self.changed.notified();
             let next_check = {
                 let mut current = self.current();
                 let hold = current.as_mut()?;
-                let is_other_key = !hold.limited_keys.contains(&key.key);
-                match hold.probe_for(key.tenant).filter(|_| is_other_key) {
+                let end = hold.ends(key.tenant).min()?;
+                let earliest = ready.max(hold.earliest_probe(key));
+                let probe_time = |kind| match kind {
+                    ProbeKind::SameTenant => earliest + SAME_TENANT_DELAY,
+                    ProbeKind::OtherTenant => earliest,
+                };
+                match hold.probe_for(key.tenant) {
                     Some(kind) if probe_time(kind) <= Instant::now() => {
                         let id = fastrand::u64(..);
-                        hold.probe = Some((id, kind));
+                        hold.probe = Some(HoldProbe {
+                            id,
+                            key: key.key,
+                            kind,
+                        });
                         return Some(id);
                     }
-                    Some(kind) => probe_time(kind).min(hold.until),
-                    None => hold.until,
+                    Some(kind) => probe_time(kind).min(end),
+                    None => end,
                 }
             };
             let _ = timeout_at(next_check, changed).await;
@@ -157,18 +253,28 @@ impl Throttle {
 
     /// Starts or extends the hold.
     fn limit(&self, key: KeyDigest, delay: Duration) {
-        let until = Instant::now() + delay.min(MOST_ASKED);
+        let now = Instant::now();
+        let until = now + delay.min(MOST_ASKED);
         let mut current = self.current();
         let hold = current.get_or_insert_with(|| DestinationHold {
-            until,
-            limited_tenants: BTreeSet::new(),
-            limited_keys: BTreeSet::new(),
+            until: None,
+            limited_probe: None,
+            tenants: BTreeMap::new(),
+            excluded_keys: BTreeMap::new(),
             probe: None,
-            failed_probe: None,
+            next_probe: now,
         });
-        hold.until = hold.until.max(until);
-        hold.limited_tenants.insert(key.tenant);
-        hold.limited_keys.insert(key.key);
+        // Once the other tenants have been released, a further 429 of a held tenant says nothing about them.
+        if hold.until.is_some() || !hold.tenants.contains_key(&key.tenant) {
+            hold.until = hold.until.max(Some(until));
+        }
+        let own = hold.tenants.entry(key.tenant).or_insert(TenantHold {
+            since: now,
+            until,
+            is_confirmed: false,
+        });
+        own.until = own.until.max(until);
+        hold.exclude(key);
         self.may_be_held.store(true, Relaxed);
     }
 }
@@ -180,8 +286,10 @@ impl ThrottlePermit<'_> {
 
     /// Returns whether the attempt may send a request. Once a later hold has prevented one, the result stays false.
     pub fn is_valid(&self) -> bool {
-        let is_own = |(id, _)| Some(id) == self.probe;
-        if (self.throttle).is_held_and(|hold| !hold.probe.is_some_and(is_own)) {
+        let is_own = |probe: HoldProbe| Some(probe.id) == self.probe;
+        if (self.throttle)
+            .is_held_and(|hold| hold.applies_to(self.key.tenant) && !hold.probe.is_some_and(is_own))
+        {
             self.has_ended.store(true, Relaxed);
         }
         !self.has_ended.load(Relaxed)
@@ -200,21 +308,33 @@ impl ThrottlePermit<'_> {
         }
         match failed.failure {
             Failure::Permanent(_) => self.succeeded(),
-            _ => self.end_probe(|hold, kind| hold.failed_probe = Some(kind)),
+            _ if failed.is_rate_limited => self.end_probe(|hold, kind| {
+                hold.limited_probe = Some(kind);
+                if let Some(own) = hold.tenants.get_mut(&self.key.tenant) {
+                    own.is_confirmed = true;
+                }
+            }),
+            _ => self.end_probe(|hold, _| {
+                hold.exclude(self.key);
+                hold.next_probe = Instant::now() + PROBE_INTERVAL;
+            }),
         }
     }
 
-    /// Ends the hold if this is its probe. Any other request began before the hold, and says nothing about it.
+    /// Ends the holds that apply to the tenant, if this is a probe. Any other request says nothing about them.
     pub(super) fn succeeded(&self) {
-        self.end_probe(|hold, _| hold.until = Instant::now());
+        self.end_probe(|hold, _| {
+            hold.until = None;
+            hold.tenants.remove(&self.key.tenant);
+        });
     }
 
     fn end_probe(&self, update: impl FnOnce(&mut DestinationHold, ProbeKind)) {
         if let Some(own) = self.probe
             && let Some(hold) = self.throttle.current().as_mut()
-            && let Some((_, kind)) = hold.probe.take_if(|(id, _)| *id == own)
+            && let Some(probe) = hold.probe.take_if(|probe| probe.id == own)
         {
-            update(hold, kind);
+            update(hold, probe.kind);
             self.throttle.changed.notify_waiters();
         }
     }
@@ -252,7 +372,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn another_tenant_probes_first_and_its_failure_is_final() {
+    async fn another_tenant_probes_first_and_its_429_is_final() {
         let throttle = held().await;
         let (same, other) = tokio::join!(biased; admit(&throttle, "a2"), admit(&throttle, "b1"));
         assert!(same.is_none());
@@ -280,5 +400,32 @@ mod tests {
         admit(&throttle, "a1").await.unwrap().record(&limited());
         earlier.record(&Ok(()));
         assert!(throttle.is_held() && !earlier.is_valid());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_probe_that_fails_without_a_429_is_followed_by_one_of_another_key() {
+        let throttle = held().await;
+        let began = Instant::now();
+        for key in ["b1", "b2"] {
+            let failed = Err(Failure::transient("500").into());
+            admit(&throttle, key).await.unwrap().record::<()>(&failed);
+        }
+        assert_eq!(began.elapsed(), PROBE_INTERVAL);
+        assert!(admit(&throttle, "b1").await.is_none());
+        assert!(admit(&throttle, "a2").await.is_some());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn after_another_tenants_success_the_limited_tenant_depends_on_its_own_probe() {
+        for outcome in [Ok(()), limited()] {
+            let throttle = held().await;
+            admit(&throttle, "b1").await.unwrap().record(&Ok(()));
+            let probe = admit(&throttle, "a2").await.unwrap();
+            assert!(admit(&throttle, "a3").await.is_none());
+            probe.record(&outcome);
+            assert_eq!(admit(&throttle, "a3").await.is_some(), outcome.is_ok());
+            assert_eq!(throttle.holds("a"), outcome.is_err());
+            assert!(!throttle.holds("b"));
+        }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tokio::sync::{Mutex, Semaphore, SemaphorePermit};
+use tokio::sync::{Mutex, Notify, Semaphore, SemaphorePermit};
 use tokio::time::{Interval, MissedTickBehavior, interval, sleep, timeout};
 
 use crate::breaker::{AttemptPermit, Breaker, ProbeOrder};
@@ -19,6 +19,10 @@ pub struct Pace {
     apart: Option<Duration>,
     /// The rate limiter's timer, created on first use. The next attempt in line holds the lock.
     line: Mutex<Option<Interval>>,
+    /// Notified when an attempt has had nothing to send.
+    refunded: Notify,
+    /// The timer of [`Self::keep_distance`].
+    departures: Mutex<Option<Interval>>,
     /// Limits the places that replay jobs use.
     spare_places: Semaphore,
     /// The next attempt of a replay job holds this lock.
@@ -45,6 +49,8 @@ impl Pace {
             max_concurrent,
             apart: apart.filter(|apart| !apart.is_zero()),
             line: Mutex::default(),
+            refunded: Notify::new(),
+            departures: Mutex::default(),
             spare_places: Semaphore::new(spare_share(max_concurrent)),
             spare_line: Mutex::default(),
         }
@@ -58,9 +64,9 @@ impl Pace {
         }
     }
 
-    /// Returns whether the rate is below one request per second. Events can then wait for hours.
+    /// Returns whether the rate is at most two requests per second. Events can then wait for hours.
     pub(crate) fn is_slow(&self) -> bool {
-        self.apart > Some(Duration::from_secs(1))
+        self.apart >= Some(Duration::from_millis(500))
     }
 
     pub(crate) fn max_concurrent(&self) -> usize {
@@ -82,7 +88,7 @@ impl Pace {
                 let Some(apart) = self.apart else {
                     return (place, spare);
                 };
-                if timeout(SPARE_CHECK, timer(&mut line, apart).tick())
+                if timeout(SPARE_CHECK, self.tick(timer(&mut line, apart)))
                     .await
                     .is_ok()
                 {
@@ -93,10 +99,33 @@ impl Pace {
         }
     }
 
+    async fn tick(&self, ticks: &mut Interval) {
+        tokio::select! {
+            biased;
+            () = self.refunded.notified() => ticks.reset(),
+            _ = ticks.tick() => {}
+        }
+    }
+
+    /// Passes the turn of an attempt that has nothing to send on to the next one.
+    pub(crate) fn refund(&self) {
+        self.refunded.notify_one();
+    }
+
+    /// Spaces requests that have had their turns, but may have caught up with each other during a refetch or a transform.
+    pub(crate) async fn keep_distance(&self, is_wanted: impl FnOnce() -> bool) {
+        if let Some(apart) = self.apart {
+            let mut departures = self.departures.lock().await;
+            if is_wanted() {
+                timer(&mut departures, apart).tick().await;
+            }
+        }
+    }
+
     /// Waits until the rate limit allows a further request within an attempt.
     pub(crate) async fn next_request(&self) {
         if let Some(apart) = self.apart {
-            timer(&mut *self.line.lock().await, apart).tick().await;
+            self.tick(timer(&mut *self.line.lock().await, apart)).await;
         }
     }
 
@@ -115,7 +144,7 @@ impl Pace {
                 if !permit.is_valid() {
                     continue;
                 }
-                timer(&mut line, apart).tick().await;
+                self.tick(timer(&mut line, apart)).await;
             }
             if permit.is_valid() {
                 return (permit, place);
@@ -185,5 +214,11 @@ mod tests {
             tokio::join!(biased; event(), replay, event(), event()),
             (0, 3, 1, 2)
         );
+    }
+
+    #[test]
+    fn the_rates_of_the_presets_are_low() {
+        let are_slow = [0, 1, 2, 3].map(|rate| Pace::new(1, rate).is_slow());
+        assert_eq!(are_slow, [false, true, true, false]);
     }
 }

@@ -190,8 +190,11 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
             }
             *response = ResponseCapture::new(response.wants_body);
             let rendered = hold.over().run_until_cancelled(async {
-                if let Some(pace) = destination.call.pace().filter(|_| has_sent) {
-                    pace.next_request().await;
+                if let Some(pace) = destination.call.pace() {
+                    if has_sent {
+                        pace.next_request().await;
+                    }
+                    pace.keep_distance(|| permit.is_valid()).await;
                 }
                 reshaper.render(items, &item, cache).await
             });

@@ -7,6 +7,7 @@ use tempfile::TempDir;
 
 use super::*;
 use crate::destination::Destination;
+use crate::destination::pace::Pace;
 use crate::outcome::{FailedAttempt, Failure};
 use crate::parking::file::FileParking;
 use crate::routing::Declaration;
@@ -14,7 +15,7 @@ use crate::routing::Declaration;
 /// Records the ids of the events that it accepts. Rejects the body `reject: ERROR` with that error, and responds to the id
 /// `limited` with 429.
 #[derive(Default)]
-pub(crate) struct Recorder(pub Mutex<Vec<String>>);
+pub(crate) struct Recorder(pub Mutex<Vec<String>>, Option<Pace>);
 
 impl Deliver for Recorder {
     async fn deliver(&self, event: &Received<'_>) -> Result<(), Failure> {
@@ -31,14 +32,25 @@ impl Deliver for Recorder {
         }
         Ok(self.deliver(event).await?)
     }
+
+    fn pace(&self) -> Option<&Pace> {
+        self.1.as_ref()
+    }
 }
 
 pub(crate) type TestProcessor = Processor<Recorder, FileParking>;
 
 /// Returns a routing that sends all events to the destination `app`.
 pub(crate) fn routing(declaration: Declaration) -> Arc<Routing<Recorder>> {
+    paced_routing(declaration, None)
+}
+
+pub(crate) fn paced_routing(
+    declaration: Declaration,
+    pace: Option<Pace>,
+) -> Arc<Routing<Recorder>> {
     let destination = Destination {
-        call: Recorder::default(),
+        call: Recorder(Mutex::default(), pace),
         breaker: Breaker::new(crate::breaker::Limits {
             failures: 3,
             rest: Duration::from_secs(5),

@@ -3,6 +3,7 @@
 use super::troubles::seconds;
 use super::*;
 use crate::admin::{AdminRoutes, state_name};
+use crate::breaker::throttle::KeyDigest;
 use crate::clock::wall_ms;
 use crate::outcome::FailedAttempt;
 use crate::routing::ActiveDestination;
@@ -32,7 +33,7 @@ impl Deliver for LimitedApplication {
     }
 
     fn max_age(&self) -> Option<Duration> {
-        Some(crate::backoff::MAX_AGE)
+        Some(seconds(60))
     }
 
     fn pace(&self) -> Option<&Pace> {
@@ -54,7 +55,7 @@ impl LimitedWorker {
             let call = LimitedApplication {
                 limit: ("", Instant::now()).into(),
                 requests: Mutex::default(),
-                pace: Pace::new(2, 0).with_interval(interval),
+                pace: Pace::new(32, 0).with_interval(interval),
             };
             let breaker = Breaker::with_growing_cooldown(breaker::Limits::default());
             (name.to_owned(), Destination { call, breaker })
@@ -169,7 +170,7 @@ async fn a_limited_tenant_with_many_keys_does_not_hold_another_tenant() {
         let worker = LimitedWorker::limited(has_backlog, "a").await;
         worker.send("a", 1..35).await;
         worker.send("b", 35..40).await;
-        assert_eq!(worker.counts("app").0, 5, "backlog: {has_backlog}");
+        assert_eq!(worker.counts("app"), (5, 2), "backlog: {has_backlog}");
     }
 }
 
@@ -187,7 +188,7 @@ async fn a_held_or_slowly_paced_destination_does_not_delay_another() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_limit_does_not_park_a_retried_key_again() {
+async fn a_limit_counts_for_a_retried_key_so_that_the_retry_ends() {
     for has_backlog in [false, true] {
         let worker = LimitedWorker::start(has_backlog, Duration::ZERO);
         let store = &*worker.rig.parking;
@@ -199,6 +200,71 @@ async fn a_limit_does_not_park_a_retried_key_again() {
         worker.limit("");
         asked(store, CommandKind::Retry, None).await;
         sleep(seconds(22)).await;
-        assert_eq!(worker.counts("app"), (1, 1));
+        assert_eq!(worker.counts("app"), (0, 1));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn concurrent_limited_requests_leave_the_circuit_closed() {
+    for has_backlog in [false, true] {
+        let worker = LimitedWorker::start(has_backlog, Duration::ZERO);
+        worker.limit("a");
+        worker.send("a", 0..35).await;
+        let (_, limited) = worker.counts("app");
+        assert!(limited >= 10, "{limited}");
+        assert!(!worker.active("app").destination.breaker.is_open());
+        worker.send("b", 35..40).await;
+        assert_eq!(worker.counts("app"), (5, limited));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_tenant_behind_several_pages_of_limited_keys_probes_and_drains() {
+    let worker = LimitedWorker::limited(true, "a").await;
+    worker.send("a", 1..450).await;
+    // While a third tenant has the probe, the events of `b` move to the backlog.
+    let app = worker.active("app");
+    let breaker = &app.destination.breaker;
+    let permit = breaker
+        .throttle
+        .admit(KeyDigest::new("c", "c"), false)
+        .await;
+    worker.send("b", 450..470).await;
+    drop(permit);
+    sleep(seconds(2)).await;
+    assert_eq!(worker.counts("app"), (20, 2));
+    sleep(seconds(15)).await;
+    assert_eq!(worker.counts("app"), (470, 2));
+}
+
+#[tokio::test(start_paused = true)]
+async fn resuming_lifts_a_hold_but_closing_the_circuit_does_not() {
+    let worker = LimitedWorker::limited(true, "").await;
+    worker.send("a", 1..10).await;
+    worker.limit("nothing");
+    let app = worker.active("app");
+    app.destination.breaker.close_circuit();
+    worker.assert_state("rate-limited", 1);
+    let runtime = worker.work.backlog.as_ref().unwrap();
+    let pause = (&app.stored_pause, &app.destination.breaker);
+    runtime.set_paused("app", false, pause).await.unwrap();
+    sleep(seconds(1)).await;
+    worker.assert_state("active", 0);
+    assert_eq!(worker.counts("app"), (8, 2));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_event_that_is_limited_for_its_maximum_age_is_given_up() {
+    for has_backlog in [false, true] {
+        let worker = LimitedWorker::limited(has_backlog, "").await;
+        for _ in 0..10 {
+            worker.limit("");
+            sleep(seconds(10)).await;
+        }
+        let metrics = worker.work.telemetry.encode();
+        assert!(
+            metrics.contains("expired_total{destination=\"app\"} 1"),
+            "{metrics}"
+        );
     }
 }

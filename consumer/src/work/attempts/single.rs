@@ -39,7 +39,7 @@ impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
             .probe_order(self.event.tenant, self.event.group)
     }
 
-    /// Waits while the refetched API is held. Events that waited with their turns would reach the destination in a burst.
+    /// Waits while the refetched API is held. An event that waited with its turn would occupy a place at the destination.
     async fn wait_for_refetch(&self) {
         if let Some(reshaper) = &self.active.declaration.reshaper
             && let Some(refetch) = &reshaper.refetch
@@ -94,16 +94,18 @@ impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
         event: &Received<'_>,
         cache: &InputCache,
     ) -> Result<Option<Items>, FailedAttempt> {
-        if !any_passes(&self.filters, event, cache).await? {
-            return Ok(None);
+        let has_passed = any_passes(&self.filters, event, cache).await?;
+        let items = match &self.active.declaration.reshaper {
+            _ if !has_passed => None,
+            Some(reshaper) => Some(reshaper.items(event, cache, self.probe_order()).await?),
+            None => Some(Items::Original),
+        };
+        if items.as_ref().is_none_or(|items| items.len() == 0)
+            && let Some(pace) = self.destination.call.pace()
+        {
+            pace.refund();
         }
-        match &self.active.declaration.reshaper {
-            Some(reshaper) => reshaper
-                .items(event, cache, self.probe_order())
-                .await
-                .map(Some),
-            None => Ok(Some(Items::Original)),
-        }
+        Ok(items)
     }
 
     pub(super) async fn attempt(

@@ -237,7 +237,7 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
     fn may_attempt(&self, active: &ActiveDestination<D>) -> bool {
         let breaker = &active.destination.breaker;
         // In the backlog, a probe could wait behind all keys of the limited tenant.
-        (!active.load.is_slow() && !breaker.is_blocking())
+        (!active.load.is_slow() && !breaker.blocks(self.received.tenant))
             || breaker.throttle.awaits_probe_of(self.received.tenant)
     }
 
@@ -261,17 +261,21 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
             pending,
             self.received.context.received_at,
         );
+        let breaker = &active.destination.breaker;
+        let tenant = self.received.tenant;
         let result = loop {
             if let Ok(result) = timeout(patience.check_interval(), &mut attempts).await {
                 break result;
             }
             // A slow destination that is the worker's only one delays nobody else, but a low rate can outlast the queue's limits.
-            let is_slow = !lease.has_failed() && !active.destination.breaker.is_blocking();
+            let is_slow = !lease.has_failed() && !breaker.blocks(tenant);
             let may_move = !is_slow
                 || active.destination.has_low_rate()
                 || active.is_refetch_suspended() == Some(true)
                 || self.worker.work.routing.load().has_several_destinations();
-            let is_due = active.destination.breaker.is_blocking() || patience.has_ended();
+            // Another tenant's hold may end with the next probe.
+            let is_due =
+                breaker.is_open() || breaker.throttle.has_limited(tenant) || patience.has_ended();
             if !(may_move && is_due && self.hold.lasts().await) {
                 continue;
             }

@@ -105,7 +105,9 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             let Some(record) = record.cloned() else {
                 return self.release_key(key, &entry, Release::Unchanged).await;
             };
-            let lease = EntryLease::new(key, &entry, state, &work.stop, &work.telemetry);
+            let must_yield = || self.postponement(&record, reason).is_some();
+            let mut lease = EntryLease::new(key, &entry, state, &work.stop, &work.telemetry);
+            lease.must_yield = &must_yield;
             let began = Instant::now();
             let turn = EntryTurn {
                 worker: self,
@@ -139,6 +141,9 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                 }
             }
             if is_unleased && matches!(result, EntryResult::Kept(_)) {
+                if let Some(delay) = self.postponement(&record, reason) {
+                    return key.postpone(delay).await;
+                }
                 work.stop.run_until_cancelled(sleep(REST)).await;
             }
             let is_blocked = matches!(result, EntryResult::Blocked);
@@ -157,6 +162,26 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             }
         }
         Ok(())
+    }
+
+    /// Returns how long to postpone a key whose tenant is rate-limited, so that the keys of other tenants are reached.
+    fn postponement(&self, record: &KeyRecord, reason: DrainReason<'_>) -> Option<Duration> {
+        let routing = self.work.routing.load();
+        let active = routing
+            .get(&record.id.destination)
+            .filter(|active| !active.declaration.is_owned)?;
+        let reshaper = active.declaration.reshaper.as_ref();
+        let refetch = reshaper.and_then(|reshaper| reshaper.refetch.as_ref());
+        std::iter::once(&active.destination.breaker)
+            .chain(refetch.map(|refetch| &refetch.api.breaker))
+            .find_map(|breaker| {
+                breaker
+                    .throttle
+                    .postponement(&record.route.tenant, &record.id.key)
+            })
+            .filter(
+                |_| matches!(reason, DrainReason::Due(drain) if drain.is_crowded(&self.runtime)),
+            )
     }
 
     /// Applies `release` to a key that is not leased.

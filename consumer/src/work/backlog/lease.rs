@@ -31,6 +31,8 @@ pub(super) struct EntryLease<'a> {
     initial_age: Duration,
     over: CancellationToken,
     telemetry: &'a Telemetry,
+    /// Returns whether the key has to give up its place instead of waiting in it.
+    pub must_yield: &'a (dyn Fn() -> bool + Sync),
 }
 
 impl<'a> EntryLease<'a> {
@@ -52,6 +54,7 @@ impl<'a> EntryLease<'a> {
             state,
             over: stop.child_token(),
             telemetry,
+            must_yield: &|| false,
         }
     }
 
@@ -130,10 +133,13 @@ impl WorkLease for EntryLease<'_> {
 
     /// An operator's retry keeps its place until it ends. Any other entry releases the lease instead of waiting with it.
     async fn deferred(&self, waiting: Waiting<'_>) {
-        if self.state == BacklogState::Retry || !self.is_held.load(Relaxed) {
+        if self.state == BacklogState::Retry {
             return std::future::pending().await;
         }
-        while !waiting.has_failed && !waiting.breaker.is_blocking() {
+        let is_held = self.is_held.load(Relaxed);
+        let tenant = &self.entry.entry.route.tenant;
+        let must_release = || is_held && (waiting.has_failed || waiting.breaker.blocks(tenant));
+        while !must_release() && !(self.must_yield)() {
             sleep(CIRCUIT_CHECK).await;
         }
     }

@@ -145,7 +145,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                 && !snapshot.sizes.contains_key(name)
                 && breaker.time_open().is_some_and(|open| open >= SLOW_POLL)
             {
-                breaker.resume();
+                breaker.close_circuit();
             }
         }
     }

@@ -99,6 +99,12 @@ impl DestinationDrain {
         self.is_saturated.load(Relaxed)
     }
 
+    /// Returns whether other due keys may be waiting for a place or for memory.
+    pub(super) fn is_crowded(&self, runtime: &BacklogRuntime) -> bool {
+        self.is_saturated()
+            || self.bytes.load(Relaxed) > runtime.share(runtime.limits.max_bytes) / 2
+    }
+
     fn notify(&self) {
         self.is_stale.store(true, SeqCst);
         self.changed.notify_one();

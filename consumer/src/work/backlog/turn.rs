@@ -114,7 +114,7 @@ impl<D: Deliver, P: Parking> EntryTurn<'_, D, P> {
         // the wait may be long, or must not count as an interrupted attempt.
         let is_eager = (routing.get(name))
             .map(|active| &active.destination)
-            .is_some_and(|to| !to.breaker.is_blocking() && !to.has_low_rate())
+            .is_some_and(|to| !to.breaker.blocks(received.tenant) && !to.has_low_rate())
             && record.interrupted == 0
             && record.lease.is_none();
         let selection = Selection {

@@ -6,17 +6,20 @@ use std::sync::Arc;
 
 use hookgate_template::Input;
 use hookgate_template::program::{Item, Program, ProgramError};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::*;
 use crate::breaker::throttle::KeyDigest;
+use crate::destination::pace::Pace;
 use crate::event::sample;
 use crate::parking::FailureRecord;
 use crate::parking::command::{Command, CommandKind};
 use crate::reshape::Reshaper;
 use crate::reshape::script::Script;
 use crate::routing::Declaration;
-use crate::work::testing::{TestProcessor, processor, routing};
+use crate::work::attempts::{Origin, Selection};
+use crate::work::testing::{TestProcessor, paced_routing, processor, routing};
 use crate::work::{WorkOutcome, park};
 
 struct ThreeItems;
@@ -187,4 +190,60 @@ async fn a_hold_interrupts_a_batch_and_the_first_item_of_a_probe_ends_the_hold()
     assert_eq!(attempt(&work, limit).await, ["e_0"]);
     let sent = attempt(&work, |sent| throttle.is_held() == (sent == 0)).await;
     assert_eq!(sent, ["e_1", "e_2"]);
+}
+
+/// A transform with this number of items.
+struct ItemCount(usize);
+
+impl Program for ItemCount {
+    fn run(&self, _: &Input) -> Result<Vec<Item>, ProgramError> {
+        Ok((0..self.0).map(|_| Item::default()).collect())
+    }
+
+    fn run_briefly(&self, input: &Input) -> Option<Vec<Item>> {
+        self.run(input).ok()
+    }
+}
+
+fn one_per_second(items: usize) -> Arc<crate::routing::Routing<crate::work::testing::Recorder>> {
+    paced_routing(
+        transforming(Arc::new(ItemCount(items))),
+        Some(Pace::new(32, 1)),
+    )
+}
+
+#[tokio::test(start_paused = true)]
+async fn events_that_become_ready_together_after_their_turns_keep_to_the_rate() {
+    let (work, _directory) = processor(Declaration::default());
+    work.routing.store(one_per_second(1));
+    let began = Instant::now();
+    for second in 0..3 {
+        assert_eq!(send(&work, |_| true).await.0, ["e"]);
+        assert_eq!(began.elapsed().as_secs(), second);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_events_with_items_use_up_the_rate() {
+    for (items, seconds) in [(0, 0), (1, 4)] {
+        let (work, _directory) = processor(Declaration::default());
+        work.routing.store(one_per_second(items));
+        let message = event().whole();
+        let received = Received::read(&message).unwrap();
+        let lease = CheckedLease(CancellationToken::new(), || true);
+        let began = Instant::now();
+        for _ in 0..5 {
+            let selection = Selection {
+                name: "app",
+                message: &message,
+                cache: &InputCache::default(),
+                has_passed: true,
+                version: work.routing.load().version,
+                history: None,
+            };
+            let attempts = work.attempts(selection, &received, Origin::Backlog, &lease);
+            assert!(Box::pin(attempts).await.is_ok());
+        }
+        assert_eq!(began.elapsed().as_secs(), seconds);
+    }
 }
