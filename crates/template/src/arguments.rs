@@ -6,7 +6,7 @@ use minijinja::value::Kwargs;
 use minijinja::{Error, ErrorKind, Value};
 
 /// Returns the named arguments, if this value holds them.
-fn named(value: &Value) -> Option<impl Iterator<Item = (String, Value)>> {
+pub(crate) fn named(value: &Value) -> Option<impl Iterator<Item = (String, Value)>> {
     let pairs = value
         .as_object()
         .filter(|_| value.is_kwargs())?

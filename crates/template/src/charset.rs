@@ -124,7 +124,8 @@ impl Charset {
 
     /// Decodes a name or value of a URL-encoded form.
     pub fn decode_field(self, text: &[u8]) -> String {
-        self.decode(&unescape(text)).into_owned()
+        let bytes = unescape(text);
+        self.preserving(&bytes).decode(&bytes).into_owned()
     }
 
     /// Returns a charset in which decoding and encoding `text` keeps its bytes, even if they should be UTF-8 and are not.
@@ -226,6 +227,12 @@ mod tests {
             let charset = Charset::of(content_type, body);
             assert_eq!(charset.encode(charset.decode(body).into()), body);
         }
+    }
+
+    #[test]
+    fn a_name_in_undeclared_latin_1_is_recognized() {
+        let charset = Charset::of(FORM, b"tel%E9fono=1");
+        assert_eq!(charset.decode_field(b"tel%E9fono"), "teléfono");
     }
 
     #[test]

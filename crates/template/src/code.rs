@@ -86,6 +86,17 @@ fn replace<'a>(instruction: &Instruction<'a>, keeps_digits: bool) -> Vec<Instruc
                 instruction.clone(),
             ];
         }
+        Instruction::BuildMap(_) if keeps_digits => {
+            return vec![instruction.clone(), call("#keys", 1)];
+        }
+        Instruction::MergeKwargs(count) => {
+            return vec![
+                Instruction::BuildList(Some(count)),
+                call("#objects", 1),
+                Instruction::UnpackList(count),
+                instruction.clone(),
+            ];
+        }
         Instruction::CompareAndPreserve(operator) => {
             // MiniJinja does not export the operator's type. The table of results has a row for each of its variants.
             let name = ["eq", "ne", "lt", "le", "gt", "ge", "in", "not in"][operator as usize];

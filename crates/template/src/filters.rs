@@ -4,11 +4,11 @@ use minijinja::value::{Kwargs, ValueKind, from_args};
 use minijinja::{Error, ErrorKind, State, Value};
 
 use crate::absent::{is_absent, is_null_or_missing, or_empty_text};
-use crate::arguments::{arrange, map_argument};
+use crate::arguments::{arrange, map_argument, named};
 use crate::coercion::{tolerate, with_numbers};
 use crate::decimal::{Decimal, to_number};
 use crate::json::invalid;
-use crate::{operators, text};
+use crate::{operators, patterns, text, time};
 
 /// Applies a filter to the first operand.
 pub(crate) fn apply(
@@ -31,6 +31,7 @@ pub(crate) fn apply(
 fn attempt(state: &mut State<'_, '_>, name: &str, operands: &[Value]) -> Result<Value, Error> {
     let (input, arguments) = operands.split_first().ok_or(ErrorKind::MissingArgument)?;
     let argument = |index: usize| arguments.get(index).cloned().unwrap_or_default();
+    let option = |name| argument(0).get_attr(name).unwrap_or_default();
     let built_in =
         |state: &mut State<'_, '_>, operands: &[Value]| state.apply_filter(name, operands);
     let with_input = |input| {
@@ -46,6 +47,10 @@ fn attempt(state: &mut State<'_, '_>, name: &str, operands: &[Value]) -> Result<
         {
             built_in(state, &with_input("".into()))
         }
+        "trim" => {
+            text::charge_stripping(state, input, &argument(0))?;
+            built_in(state, operands)
+        }
         "indent" | "truncate" => built_in(state, &with_input(or_empty_text(input))),
         "attr" | "batch" | "slice" | "split" | "tojson" => {
             built_in(state, &with_input(input.clone()))
@@ -59,7 +64,7 @@ fn attempt(state: &mut State<'_, '_>, name: &str, operands: &[Value]) -> Result<
                 to_number(&argument(2)),
             ],
         ),
-        "format" => text::printf(state, operands),
+        "format" => patterns::printf(state, operands),
         "join" => {
             let items = collect(state, input, &mut |_, item| {
                 Ok(Some(or_empty_text(&attribute(item, &argument(1)))))
@@ -84,18 +89,19 @@ fn attempt(state: &mut State<'_, '_>, name: &str, operands: &[Value]) -> Result<
                 name == "selectattr",
             )
         }
-        "dateformat" | "datetimeformat" | "timeformat" => built_in(state, &with_input(time(input))),
-        "dictsort"
-            if argument(0)
-                .get_attr("by")
-                .is_ok_and(|by| by.as_str() == Some("value")) =>
-        {
+        "dateformat" | "datetimeformat" | "timeformat" => {
+            // Each field of the format can be padded to 255 bytes.
+            let fields = option("format").to_string().matches('%').count();
+            text::charge_bytes(state, fields.saturating_mul(255))?;
+            built_in(state, &with_input(time::normalize(input)))
+        }
+        "dictsort" if option("by").as_str() == Some("value") => {
             with_numbers(state, operands, built_in)
         }
         "max" | "min" | "sort" | "unique"
-            if arguments.is_empty() && has_decimal_items(state, input)? =>
+            if option("attribute").is_undefined() && has_decimal_items(state, input)? =>
         {
-            order_decimals(state, name, input)
+            order_decimals(state, name, input, &argument(0))
         }
         "abs" | "float" | "groupby" | "int" | "max" | "min" | "round" | "sort" | "unique" => {
             with_numbers(state, operands, built_in)
@@ -228,28 +234,25 @@ fn has_decimal_items(state: &mut State<'_, '_>, input: &Value) -> Result<bool, E
 }
 
 /// Applies a filter that orders or chooses items to their numbers, and returns the items with their digits.
-fn order_decimals(state: &mut State<'_, '_>, name: &str, input: &Value) -> Result<Value, Error> {
+fn order_decimals(
+    state: &mut State<'_, '_>,
+    name: &str,
+    input: &Value,
+    options: &Value,
+) -> Result<Value, Error> {
     let pairs = collect(state, input, &mut |_, item| {
         Ok(Some(vec![to_number(&item), item].into()))
     })?;
-    let by_number = Kwargs::from_iter([("attribute", Value::from("0"))]);
+    let by_number: Kwargs = named(options)
+        .into_iter()
+        .flatten()
+        .chain([("attribute".into(), "0".into())])
+        .collect();
     let result = state.apply_filter(name, &[pairs, by_number.into()])?;
     match name {
         "max" | "min" => result.get_item_by_index(1),
         _ => collect(state, &result, &mut |_, pair| {
             pair.get_item_by_index(1).map(Some)
         }),
-    }
-}
-
-/// Also accepts a date without a time, and a Unix time in a string, as in forms and headers.
-fn time(value: &Value) -> Value {
-    let Some(text) = value.as_str().map(str::trim) else {
-        return to_number(value);
-    };
-    match text.parse::<f64>() {
-        Ok(seconds) if seconds.is_finite() => seconds.into(),
-        _ if text.len() == "2000-01-01".len() => format!("{text}T00:00").into(),
-        _ => text.into(),
     }
 }

@@ -27,12 +27,14 @@ mod json;
 mod methods;
 mod operators;
 mod output;
+mod patterns;
 pub mod program;
 pub mod scan;
 mod template;
 #[cfg(test)]
 mod tests;
 mod text;
+mod time;
 mod validation;
 
 pub use input::{EVENT_FIELDS, FORM, Input, InputEvent, form_to_json};

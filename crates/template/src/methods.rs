@@ -8,7 +8,7 @@ use crate::absent::{is_absent, is_null_or_missing, or_empty_text};
 use crate::coercion::tolerate;
 use crate::decimal::to_number;
 use crate::json::invalid;
-use crate::{filters, text};
+use crate::{filters, patterns, text};
 
 /// The methods of the variable `loop`.
 pub(crate) const LOOP_METHODS: [&str; 2] = ["changed", "cycle"];
@@ -89,6 +89,9 @@ fn python(
     name: &str,
     arguments: &[Value],
 ) -> Result<Value, Error> {
+    if let ("strip" | "lstrip" | "rstrip", [characters]) = (name, arguments) {
+        text::charge_stripping(state, value, characters)?;
+    }
     pycompat::unknown_method_callback(state, value, name, arguments).map_err(|error| {
         match error.kind() {
             ErrorKind::UnknownMethod => invalid(format!(
@@ -145,9 +148,12 @@ fn is_separator(value: &Value, argument: &Value) -> bool {
 
 /// Accepts both Python's `'{}'.format(x)` and the filter's `'%s'.format(x)`.
 fn format(state: &mut State<'_, '_>, pattern: &str, arguments: &[Value]) -> Result<Value, Error> {
-    let filled = text::format(state, pattern, arguments);
+    let filled = patterns::format(state, pattern, arguments);
     if pattern.contains('%') && (filled.is_err() || !pattern.contains('{')) {
-        return text::printf(state, &[&[pattern.into()], arguments].concat());
+        let printed = patterns::printf(state, &[&[pattern.into()], arguments].concat());
+        if printed.is_ok() || !pattern.contains("{:") {
+            return printed;
+        }
     }
     filled
 }

@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
 use minijinja::machinery::{Instruction, Instructions, eval, make_string_output};
-use minijinja::value::{Object, ValueKind};
+use minijinja::value::{DynObject, Object, ValueKind, ValueOrKwargs};
 use minijinja::{AutoEscape, Environment, Error, State, Value};
 
 use crate::absent::{EmptySlice, is_absent, is_null_or_missing, or_empty_text};
 use crate::coercion::{tolerate, with_numbers};
-use crate::decimal::to_number;
+use crate::decimal::{self, to_number};
 use crate::json::invalid;
-use crate::text;
+use crate::{patterns, text};
 
 /// Adds the functions that compiled code calls in place of operators.
 pub(crate) fn add_to(environment: &mut Environment<'_>) {
@@ -38,15 +38,44 @@ pub(crate) fn add_to(environment: &mut Environment<'_>) {
         );
     }
     environment.add_function("#number", to_number);
+    // A lookup converts a decimal, so the keys of a new object must be numbers too.
+    environment.add_function("#keys", |object: &Value| {
+        let pairs = object
+            .as_object()
+            .filter(|_| decimal::is_in_use())
+            .and_then(DynObject::try_iter_pairs);
+        pairs.map_or_else(
+            || object.clone(),
+            |pairs| Value::from_pairs(pairs.map(|(key, value)| (to_number(&key), value))),
+        )
+    });
     environment.add_function("#unpack", |value: Value, count: usize| {
-        // Splitting a blank string gives no item, or a blank one.
-        let is_blank_list = value.len().is_some_and(|length| length < count.min(2))
-            && is_absent(&value.get_item_by_index(0).unwrap_or_default());
-        if is_absent(&value) || is_blank_list {
+        let is_short = value.as_str().is_none()
+            && is_text_or_list(&value)
+            && value.len().is_some_and(|length| length < count);
+        if is_short {
+            (0..count)
+                .map(|index| value.get_item_by_index(index).unwrap_or_default())
+                .collect()
+        } else if is_absent(&value) {
             vec![Value::UNDEFINED; count].into()
         } else {
             value
         }
+    });
+    // Takes the objects whose entries become named arguments, as in `dict(**body.metadata)`.
+    environment.add_function("#objects", |objects: Vec<ValueOrKwargs>| {
+        objects
+            .iter()
+            .rev()
+            .map(|object| {
+                if is_absent(object) {
+                    BTreeMap::<String, Value>::new().into()
+                } else {
+                    Value::clone(object)
+                }
+            })
+            .collect::<Value>()
     });
     // A link of a chain such as `a < b < c`, whose right operand is also the next link's left one.
     environment.add_function(
@@ -75,6 +104,7 @@ pub(crate) fn test(
         ("startingwith" | "endingwith", [text, affix]) => {
             perform(state, &[or_empty_text(text), affix.clone()])
         }
+        ("divisibleby", [left, right]) if divides_by_zero(left, right) => Ok(false.into()),
         ("sameas", [left, right]) => perform(state, &[to_number(left), to_number(right)]),
         ("in", [key, object]) if object.kind() == ValueKind::Map => {
             perform(state, &[to_number(key), object.clone()])
@@ -113,6 +143,11 @@ fn is_text_or_list(value: &Value) -> bool {
         value.kind(),
         ValueKind::String | ValueKind::Seq | ValueKind::Iterable
     )
+}
+
+/// A missing list has the length 0, so this must not be a failure.
+fn divides_by_zero(dividend: &Value, divisor: &Value) -> bool {
+    !divisor.is_true() && to_number(divisor).is_number() && to_number(dividend).is_number()
 }
 
 impl Operator {
@@ -160,7 +195,7 @@ impl Operator {
                     vec![values.clone()]
                 };
                 tolerate(&[vec![pattern.clone()], values].concat(), &mut |operands| {
-                    text::printf(state, operands)
+                    patterns::printf(state, operands)
                 })
             }
             _ => tolerate(operands, &mut |operands| self.calculate(state, operands)),
@@ -173,6 +208,11 @@ impl Operator {
                 if is_null_or_missing(absent) && is_text_or_list(other) =>
             {
                 Ok(other.clone())
+            }
+            (Instruction::Div | Instruction::IntDiv | Instruction::Rem, [left, right])
+                if divides_by_zero(left, right) =>
+            {
+                Ok(Value::UNDEFINED)
             }
             (_, [left, right]) if let Some(result) = self.on_integers(left, right) => {
                 Ok(result.into())

@@ -26,6 +26,8 @@ fn calls_that_fail_for_every_event_are_found() {
         "body.a is divisibleby",
         "'{} {}'.format(body.a)",
         "'%s %s' | format(body.a)",
+        "'{:.1%}'.format(body.a)",
+        "'{a}'.format(body.a)",
         "range(1, 2, 0)",
     ] {
         assert!(analyze(filter).certain_failure.is_some(), "{filter}");

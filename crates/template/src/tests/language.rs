@@ -80,6 +80,129 @@ fn decimals_dates_and_null_work_in_statements() {
     }
 }
 
+fn assert_texts(cases: &[(&str, &str)]) {
+    let body = r#"{"price": 10.50, "zero": 0.00, "note": null, "blank": ""}"#;
+    for (source, expected) in cases {
+        assert_eq!(
+            render(Format::Text, source, body).as_deref(),
+            Ok(*expected),
+            "{source}"
+        );
+    }
+}
+
+#[test]
+fn division_by_zero_gives_a_missing_value() {
+    assert_texts(&[
+        (
+            "{{ (body.price / body.lines | length) | round(2) | default('-') }}",
+            "-",
+        ),
+        (
+            "{{ [3 // body.zero, 3 % body.blank | int] }}",
+            "[null,null]",
+        ),
+        ("{{ 3 is divisibleby(body.lines | length) }}", "false"),
+    ]);
+}
+
+#[test]
+fn each_field_of_a_pattern_is_filled_by_itself() {
+    assert_texts(&[
+        (
+            "{{ '%s paid %.2f, 5%%' | format('Ann', body.note) }}",
+            "Ann paid , 5%",
+        ),
+        (
+            "{{ '{} paid {:,.2f} {{}}'.format('Ann', body.blank) }}",
+            "Ann paid  {}",
+        ),
+        ("{{ '%s %.1f' % (body.price, body.price) }}", "10.50 10.5"),
+        ("{{ '{0} {0:.1f}'.format(body.price) }}", "10.50 10.5"),
+        ("{{ '%(price)s<%(note)s%(other)d>' % body }}", "10.50<>"),
+        (
+            "{{ '{0[price]}<{0.note}{0.other.name}>'.format(body) }}",
+            "10.50<>",
+        ),
+        ("{{ '{price}<{note}{other}>'.format(**body) }}", "10.50<>"),
+        ("{{ '{a: %d}'.format(1) }}", "{a: 1}"),
+    ]);
+}
+
+#[test]
+fn missing_parts_can_be_unpacked() {
+    assert_texts(&[
+        (
+            "{% set a, b = 'help'.split(' ', 1) %}{{ a }}<{{ b }}>",
+            "help<>",
+        ),
+        ("{{ dict(a=1, **body.note).a }}", "1"),
+        ("{{ dict(price=1, **body).price }}", "10.50"),
+    ]);
+}
+
+#[test]
+fn a_decimal_can_be_a_key() {
+    assert_texts(&[
+        ("{{ {body.price: body.zero}[body.price] }}", "0.00"),
+        (
+            "{{ body.zero }} {{ {'b': 1, 'a': 2} | list == dict(b=1, a=2) | list }}",
+            "0.00 true",
+        ),
+    ]);
+}
+
+#[test]
+fn patterns_and_dates_are_escaped() {
+    let source = "{{ '{}%s'.format(body.a) % body.a }}{{ 0 | dateformat(body.a) }}";
+    let body = r#"{"a": "/\"\n"}"#;
+    assert_eq!(
+        render(Format::Path, source, body),
+        Ok("%2F%22%0A".repeat(3))
+    );
+    assert_eq!(
+        render(Format::Json, &format!("\"{source}\""), body).as_deref(),
+        Ok(r#""/\"\n/\"\n/\"\n""#)
+    );
+    assert!(
+        render(Format::Header, source, body)
+            .unwrap_err()
+            .contains("line break")
+    );
+}
+
+#[test]
+fn sorting_with_options_keeps_digits() {
+    assert_texts(&[(
+        "{{ [body.zero, body.price, 2] | sort(reverse=true) }}",
+        "[10.50,2,0.00]",
+    )]);
+}
+
+#[test]
+fn date_filters_read_the_times_of_providers() {
+    assert_texts(&[
+        (
+            "{{ 'Sun, 5 Nov 2023 01:00:00 +0100' | dateformat('%s') }}",
+            "1699142400",
+        ),
+        (
+            "{{ '05 Nov 2023 00:00:00 GMT' | dateformat('%s') }}",
+            "1699142400",
+        ),
+        (
+            "{{ '2023-11-05 00:00:00 UTC' | dateformat('%s') }}",
+            "1699142400",
+        ),
+        (
+            "{{ '2023-11-04 19:00:00 -0500' | dateformat('%s') }}",
+            "1699142400",
+        ),
+        ("{{ 1699142400000 | dateformat('%s') }}", "1699142400"),
+        ("{{ '1699142400000' | dateformat('%s') }}", "1699142400"),
+    ]);
+}
+
 #[test]
 fn a_huge_result_fails_before_it_is_built() {
     for expression in [
@@ -89,6 +212,10 @@ fn a_huge_result_fails_before_it_is_built() {
         "'%99999999999s' % 1",
         "[[1]] | tojson(99999999999)",
         "'a' * 99999999",
+        "('%(a)s' * 99999) % {'a': 'b' * 99999}",
+        "1 | dateformat('%255Y' * 300000)",
+        "('a' * 99999).strip('b' * 99999 ~ 'a')",
+        "('a' * 99999) | trim('b' * 99999 ~ 'a')",
         "'a' | indent(99999999999, body.missing)",
     ] {
         let error = render(Format::Condition, expression, "{}").unwrap_err();
