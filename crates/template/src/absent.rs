@@ -1,10 +1,27 @@
 //! Recognizes absent values, which are missing, null or blank.
 
+use std::cell::Cell;
 use std::fmt;
 use std::sync::Arc;
 
-use minijinja::Value;
 use minijinja::value::{Enumerator, Object, ObjectRepr};
+use minijinja::{Error, ErrorKind, Value};
+
+thread_local! {
+    /// Whether the template is printing the segments of a path.
+    pub(crate) static IS_IN_PATH: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Returns the result of a calculation that lacks an operand. Fails in a path, which would otherwise name another resource.
+pub(crate) fn incomplete<T>(result: T) -> Result<T, Error> {
+    if IS_IN_PATH.get() {
+        return Err(Error::new(
+            ErrorKind::InvalidOperation,
+            "a value in the path is missing or empty",
+        ));
+    }
+    Ok(result)
+}
 
 /// A slice of null or of a missing value. It acts like an empty list, and prints like null.
 #[derive(Debug)]
@@ -30,13 +47,4 @@ pub(crate) fn is_null_or_missing(value: &Value) -> bool {
 
 pub(crate) fn is_absent(value: &Value) -> bool {
     is_null_or_missing(value) || value.as_str().is_some_and(|text| text.trim().is_empty())
-}
-
-/// Replaces null, which MiniJinja would convert to the text `None`.
-pub(crate) fn or_empty_text(value: &Value) -> Value {
-    if is_null_or_missing(value) {
-        "".into()
-    } else {
-        value.clone()
-    }
 }

@@ -3,7 +3,7 @@
 use minijinja::value::{DynObject, Kwargs, Tuple, ValueKind};
 use minijinja::{Error, ErrorKind, State, Value};
 
-use crate::absent::is_absent;
+use crate::absent::{incomplete, is_absent};
 use crate::arguments::map_argument;
 use crate::decimal::{self, Decimal};
 use crate::json::{Container, JsonText, MAX_DEPTH};
@@ -49,7 +49,7 @@ pub(crate) fn tolerate(
         return Err(error);
     }
     match call(&replaced) {
-        Err(error) if has_absent && depends_on_data(&error) => Ok(Value::UNDEFINED),
+        Err(error) if has_absent && depends_on_data(&error) => incomplete(Value::UNDEFINED),
         result => result,
     }
 }

@@ -3,11 +3,12 @@
 use minijinja::value::{Kwargs, ValueKind, from_args};
 use minijinja::{Error, ErrorKind, State, Value};
 
-use crate::absent::{is_absent, is_null_or_missing, or_empty_text};
+use crate::absent::{is_absent, is_null_or_missing};
 use crate::arguments::{arrange, map_argument, named};
 use crate::coercion::{tolerate, with_numbers};
 use crate::decimal::{Decimal, to_number};
 use crate::json::invalid;
+use crate::output::or_empty_text;
 use crate::{operators, patterns, text, time};
 
 /// Applies a filter to the first operand.
@@ -43,9 +44,9 @@ fn attempt(state: &mut State<'_, '_>, name: &str, operands: &[Value]) -> Result<
     match name {
         "pprint" if is_null_or_missing(input) => Ok("".into()),
         "capitalize" | "lower" | "safe" | "string" | "title" | "trim" | "upper"
-            if input.is_none() =>
+            if input.is_none() || (input.as_object().is_some() && arguments.is_empty()) =>
         {
-            built_in(state, &with_input("".into()))
+            built_in(state, &with_input(or_empty_text(input)))
         }
         "trim" => {
             text::charge_stripping(state, input, &argument(0))?;

@@ -4,10 +4,11 @@ use minijinja::value::ValueKind;
 use minijinja::{Error, ErrorKind, State, Value};
 use minijinja_contrib::pycompat;
 
-use crate::absent::{is_absent, is_null_or_missing, or_empty_text};
+use crate::absent::{is_absent, is_null_or_missing};
 use crate::coercion::tolerate;
 use crate::decimal::to_number;
 use crate::json::invalid;
+use crate::output::or_empty_text;
 use crate::{filters, patterns, text};
 
 /// The methods of the variable `loop`.

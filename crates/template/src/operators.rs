@@ -7,10 +7,11 @@ use minijinja::machinery::{Instruction, Instructions, eval, make_string_output};
 use minijinja::value::{DynObject, Object, ValueKind, ValueOrKwargs};
 use minijinja::{AutoEscape, Environment, Error, State, Value};
 
-use crate::absent::{EmptySlice, is_absent, is_null_or_missing, or_empty_text};
+use crate::absent::{EmptySlice, incomplete, is_absent, is_null_or_missing};
 use crate::coercion::{tolerate, with_numbers};
 use crate::decimal::{self, to_number};
 use crate::json::invalid;
+use crate::output::or_empty_text;
 use crate::{patterns, text};
 
 /// Adds the functions that compiled code calls in place of operators.
@@ -207,12 +208,12 @@ impl Operator {
             (Instruction::Add, [absent, other] | [other, absent])
                 if is_null_or_missing(absent) && is_text_or_list(other) =>
             {
-                Ok(other.clone())
+                incomplete(other.clone())
             }
             (Instruction::Div | Instruction::IntDiv | Instruction::Rem, [left, right])
                 if divides_by_zero(left, right) =>
             {
-                Ok(Value::UNDEFINED)
+                incomplete(Value::UNDEFINED)
             }
             (_, [left, right]) if let Some(result) = self.on_integers(left, right) => {
                 Ok(result.into())

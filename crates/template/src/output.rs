@@ -6,11 +6,12 @@
 use std::cell::Cell;
 use std::io;
 
+use minijinja::value::ValueKind;
 use minijinja::{Error, Output, Value};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::{Deserialize, Serialize};
 
-use crate::absent::is_null_or_missing;
+use crate::absent::{IS_IN_PATH, is_null_or_missing};
 use crate::{json, scan};
 
 /// The maximum size of a header's value or a path.
@@ -69,6 +70,22 @@ pub(crate) fn to_json(value: &Value, indent: Option<usize>) -> Result<String, Er
     json::print(value, LIMIT.get(), indent)
 }
 
+/// Replaces null, which MiniJinja would convert to the text `None`. A computed list or object that contains null becomes JSON,
+/// like one from the body.
+pub(crate) fn or_empty_text(value: &Value) -> Value {
+    if is_null_or_missing(value) {
+        return "".into();
+    }
+    let is_computed = matches!(
+        value.kind(),
+        ValueKind::Seq | ValueKind::Iterable | ValueKind::Map
+    ) && value.downcast_object_ref::<json::Container>().is_none();
+    let text = is_computed.then(|| to_json(value, None).ok()).flatten();
+    // Either text can have the word in a string, but only JSON uses it for null.
+    text.filter(|text| text.matches("null").count() > value.to_string().matches("null").count())
+        .map_or_else(|| value.clone(), Value::from)
+}
+
 /// Prints the value of a `{{ }}` tag.
 pub(crate) fn print(out: &mut Output<'_>, value: &Value) -> Result<(), Error> {
     let (piece, text) = match value.as_str() {
@@ -107,6 +124,7 @@ pub(crate) struct EscapingWriter {
 impl EscapingWriter {
     pub fn new(format: Format, limit: usize) -> Self {
         set_limit(limit);
+        IS_IN_PATH.set(format == Format::Path);
         let limit = if matches!(format, Format::Header | Format::Path) {
             MAX_LINE
         } else {
@@ -150,6 +168,7 @@ impl EscapingWriter {
             (Format::Json, _, Piece::Missing) => out.push_str("null"),
             (Format::Path, _, Piece::Literal) if text.contains('?') => {
                 self.position = Position::InQuery;
+                IS_IN_PATH.set(false);
                 out.push_str(text);
             }
             (Format::Header, ..) if text.contains(char::is_control) => {
@@ -177,12 +196,18 @@ impl EscapingWriter {
         Ok(())
     }
 
-    pub fn finish(self) -> Result<String, String> {
+    pub fn finish(mut self) -> Result<String, String> {
         if self.format == Format::Json {
             scan::validate(&self.text)
                 .map_err(|error| format!("the output is not valid JSON: {error}"))?;
         }
-        Ok(self.text)
+        Ok(std::mem::take(&mut self.text))
+    }
+}
+
+impl Drop for EscapingWriter {
+    fn drop(&mut self) {
+        IS_IN_PATH.set(false);
     }
 }
 

@@ -4,9 +4,10 @@ use minijinja::formatting::{self, FormatStyle};
 use minijinja::value::ValueKind;
 use minijinja::{Error, ErrorKind, State, Value};
 
-use crate::absent::{is_absent, or_empty_text};
+use crate::absent::{incomplete, is_absent};
 use crate::decimal::to_number;
 use crate::json::invalid;
+use crate::output::or_empty_text;
 use crate::text::{BYTES_PER_STEP, charge_bytes};
 
 /// The letters that end a field for a number.
@@ -58,6 +59,7 @@ pub(crate) fn printf(state: &mut State<'_, '_>, operands: &[Value]) -> Result<Va
         if !options.ends_with(NUMERIC) {
             values.push(or_empty_text(&value));
         } else if is_absent(&value) {
+            incomplete(())?;
             continue;
         } else {
             values.push(to_number(&value));
@@ -117,7 +119,9 @@ pub(crate) fn format(
             state,
             filled.as_ref().map_or(0, String::len) + BYTES_PER_STEP,
         )?;
-        lacks_number |= filled.is_none();
+        if filled.is_none() {
+            lacks_number = incomplete(true)?;
+        }
         text.extend(filled);
     }
     text.push_str(rest);

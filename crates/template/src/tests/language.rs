@@ -222,3 +222,31 @@ fn a_huge_result_fails_before_it_is_built() {
         assert!(error.contains("limit"), "{expression}: {error}");
     }
 }
+
+#[test]
+fn a_calculation_with_a_missing_value_fails_in_a_path_but_not_in_its_query() {
+    for value in [
+        "'id-' + body.x",
+        "'id-' ~ (body.x + 1)",
+        "'id-%d' | format(body.x)",
+        "'id-{:d}'.format(body.x)",
+    ] {
+        assert!(
+            render(Format::Path, &format!("/{{{{ {value} }}}}"), "{}").is_err(),
+            "{value}"
+        );
+        assert_eq!(
+            render(Format::Path, &format!("/?q={{{{ {value} }}}}"), "{}").unwrap(),
+            "/?q=id-"
+        );
+    }
+}
+
+#[test]
+fn null_in_a_computed_list_is_not_printed_as_none() {
+    let source = "{{ 'a' ~ [body.x] }} {{ [1, body.y] | string }} {{ 'a' ~ [1, 2] }}";
+    assert_eq!(
+        render(Format::Text, source, r#"{"x":null}"#).unwrap(),
+        "a[null] [1,null] a[1, 2]"
+    );
+}
