@@ -48,7 +48,8 @@ impl<B: Backend> Gateway<B> {
             verified.decoded.as_ref().unwrap_or(&delivery.body),
             &verified.tokens,
         );
-        let body = as_json(&delivery.headers, body);
+        // Decoding the charset can reveal a token.
+        let body = redact::body(&as_json(&delivery.headers, body), &verified.tokens);
         let values = pointers.iter().zip(json::lookup(&body, pointers));
         let fields = values.filter_map(|(pointer, value)| match value.ok()?? {
             JsonValue::Text(text) | JsonValue::Number(text) => Some((pointer.clone(), text)),

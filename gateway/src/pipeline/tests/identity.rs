@@ -271,6 +271,7 @@ on_both!(
 #[tokio::test]
 async fn a_chosen_ordering_key_falls_back_to_the_plugins_and_leaves_duplicates_alone() {
     let mut rig = memory();
+    rig.policy.no_event_id = NoEventId::Hash;
     rig.says(Ok(Verdict::Accept(Event {
         ordering_key: Some("invoice".into()),
         ..Event::default()
