@@ -24,6 +24,7 @@
 mod access;
 mod api;
 mod error;
+mod finding;
 mod follower;
 mod host;
 mod keys;

@@ -3,32 +3,12 @@
 use axum::http::StatusCode;
 use hookgate_config::problem::{KeyPath, Problem};
 use hookgate_history::HistoryError;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use utoipa::ToSchema;
 
 use crate::error::ControlError;
+pub use crate::finding::Finding;
 use crate::host::delivery::DeliveryError;
-
-/// An error or a warning about one field, in the words of `hookgate check`.
-#[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
-pub struct Finding {
-    /// The path of the field, such as `secrets.secret`. Empty if the finding concerns the whole object.
-    pub field: String,
-    /// The description of the problem.
-    pub message: String,
-    /// Advice on how to fix it.
-    pub hint: Option<String>,
-}
-
-impl From<Problem> for Finding {
-    fn from(problem: Problem) -> Self {
-        Self {
-            field: problem.path.to_string(),
-            message: problem.what,
-            hint: problem.hint,
-        }
-    }
-}
 
 /// The body of an error response (RFC 9457).
 #[derive(Debug, Serialize, ToSchema)]

@@ -9,7 +9,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use serde_json::Value;
 use utoipa::ToSchema;
 
-use crate::problem::Finding;
+use crate::finding::Finding;
 
 /// A time as in RFC 3339. Responses use UTC. A request may also have an offset, only a date, or Unix time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ToSchema)]

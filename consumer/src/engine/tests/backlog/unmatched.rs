@@ -87,7 +87,7 @@ async fn an_event_that_waited_in_the_queue_outlasts_a_restart_with_a_narrowed_ro
     fleet.during(async |_| sleep(seconds(5)).await).await;
     fleet.destinations["a"].heal();
     fleet.rig.queue.state().waiting[0].receives = 2;
-    fleet.rig.stop = tokio_util::sync::CancellationToken::new();
+    fleet.rig.stop = CancellationToken::new();
     fleet.first_routes = Some(only("hmac.sent"));
     fleet.during(async |_| sleep(seconds(5)).await).await;
     assert_eq!(fleet.seen("a"), ["e0"]);
