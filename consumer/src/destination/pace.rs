@@ -64,9 +64,9 @@ impl Pace {
         }
     }
 
-    /// Returns whether the rate is at most two requests per second. Events can then wait for hours.
+    /// Returns whether the rate is below one request per second. Events can then wait for hours.
     pub(crate) fn is_slow(&self) -> bool {
-        self.apart >= Some(Duration::from_millis(500))
+        self.apart > Some(Duration::from_secs(1))
     }
 
     pub(crate) fn max_concurrent(&self) -> usize {
@@ -217,8 +217,12 @@ mod tests {
     }
 
     #[test]
-    fn the_rates_of_the_presets_are_low() {
-        let are_slow = [0, 1, 2, 3].map(|rate| Pace::new(1, rate).is_slow());
-        assert_eq!(are_slow, [false, true, true, false]);
+    fn only_a_rate_below_one_per_second_is_low() {
+        let are_slow = [0, 1, 2].map(|seconds| {
+            Pace::new(1, 0)
+                .with_interval(Duration::from_secs(seconds))
+                .is_slow()
+        });
+        assert_eq!(are_slow, [false, false, true]);
     }
 }

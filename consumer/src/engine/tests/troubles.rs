@@ -166,8 +166,6 @@ async fn attempts_that_stand_in_line_are_not_made_once_the_circuit_is_open() {
 async fn concurrency_and_rate_are_kept_and_a_stop_does_not_wait_for_the_line() {
     for (pace, at_once, done) in [(Pace::new(3, 0), 3, 15), (Pace::new(32, 1), 1, 4)] {
         let mut rig = TestEngine::filled(50, 1);
-        // At a low rate, the events would move to the backlog instead of waiting in line.
-        rig.has_backlog = !pace.is_slow();
         (rig.effects.pace, rig.effects.slow) = (Some(Arc::new(pace)), Duration::from_millis(800));
         let stopping = rig
             .during(async |_| sleep(Duration::from_millis(3_500)).await)
