@@ -45,7 +45,8 @@ pub fn github(id: &str, length: usize) -> Signed {
 /// Sends an event once. Returns the status, or `None` if the connection broke.
 pub async fn status(gateway: &Gateway, request: &Signed) -> Option<u16> {
     let mut connection = Connection::to(gateway.ingress);
-    let answer = timeout(PATIENCE, connection.deliver(request))
+    // The gateway verifies a large body at a low priority, so the other tests can delay it for minutes.
+    let answer = timeout(3 * PATIENCE, connection.deliver(request))
         .await
         .unwrap();
     Some(answer.ok()?.status)

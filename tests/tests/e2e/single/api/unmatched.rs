@@ -1,4 +1,4 @@
-//! Tests events whose type has no route.
+//! Tests events whose type has no route, and the diagnostics of routes.
 
 use super::*;
 
@@ -101,6 +101,24 @@ async fn a_tenant_is_warned_and_notified_of_unrouted_types_and_repairs_their_key
         true
     );
     assert_eq!([alerts.mock.calls(), operator.mock.calls()], [1, 1]);
+}
+
+#[tokio::test]
+async fn the_api_rejects_a_filter_that_always_fails_and_warns_of_a_constant_one() {
+    let site = site_with("");
+    let gateway = site.serve().await;
+    let client = Client::of(&gateway);
+    client.onboard("acme", &Application::start().await).await;
+    for (filter, status, message) in [
+        ("body.note.startswith()", 422, "fails for every event"),
+        ("{'id': 1}", 200, "\"field\":\"when\""),
+    ] {
+        let route = json!({ "when": filter, "to": ["app"] });
+        let response = client
+            .expect("PUT tenants/acme/routes/all?dry_run=true", route, status)
+            .await;
+        assert_contains(&response.to_string(), message);
+    }
 }
 
 #[tokio::test]
