@@ -59,6 +59,8 @@ fn replace<'a>(instruction: &Instruction<'a>, keeps_digits: bool) -> Vec<Instruc
         Instruction::PerformTest(name, count, slot) => {
             Instruction::PerformTest(wrapper(TESTS, name).unwrap_or(name), count, slot)
         }
+        Instruction::CallMethod("cycle", count) => Instruction::CallFunction("#cycle", count),
+        Instruction::CallMethod("changed", count) => Instruction::CallFunction("#changed", count),
         Instruction::Add => call("#+", 2),
         Instruction::Sub => call("#-", 2),
         Instruction::Mul => call("#*", 2),

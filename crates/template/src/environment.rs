@@ -3,10 +3,11 @@
 use std::sync::LazyLock;
 
 use minijinja::value::{Rest, ValueOrKwargs};
-use minijinja::{Environment, State, UndefinedBehavior};
+use minijinja::{Environment, State, UndefinedBehavior, Value};
 use minijinja_contrib::filters::{dateformat, datetimeformat, timeformat};
 
-use crate::coercion::tolerate;
+use crate::absent::incomplete;
+use crate::coercion::{tolerate, with_numbers};
 use crate::{decimal, filters, json, methods, operators, output, text};
 
 /// MiniJinja counts about five levels for each call of a macro.
@@ -46,16 +47,46 @@ pub(crate) static ENVIRONMENT: LazyLock<Environment<'static>> = LazyLock::new(||
         });
     }
     add_wrappers(&mut environment);
+    add_loop_methods(&mut environment);
     operators::add_to(&mut environment);
     environment
 });
+
+/// Adds the functions that compiled code calls in place of a loop's methods.
+fn add_loop_methods(environment: &mut Environment<'static>) {
+    environment.add_function(
+        "#cycle",
+        |state: &mut State<'_, '_>, target: Value, items: &[Value]| {
+            // MiniJinja panics without items.
+            if items.is_empty() {
+                incomplete(Value::UNDEFINED)
+            } else {
+                target.call_method(state, "cycle", items)
+            }
+        },
+    );
+    environment.add_function(
+        "#changed",
+        |state: &mut State<'_, '_>, target: Value, values: &[Value]| {
+            with_numbers(state, values, |state, values| {
+                target.call_method(state, "changed", values)
+            })
+        },
+    );
+}
 
 fn add_wrappers(environment: &mut Environment<'static>) {
     for name in FILTERS.split(' ') {
         environment.add_filter(
             name,
             |state: &mut State<'_, '_>, operands: Rest<ValueOrKwargs>| {
-                filters::apply(state, &name[1..], &operands.into_values())
+                match (&name[1..], &operands.into_values()[..]) {
+                    // The size may be the length of a missing list. `check` calls the filter directly, and so reports a literal 0.
+                    ("batch" | "slice", [_, size, ..]) if size.is_integer() && !size.is_true() => {
+                        incomplete(Value::UNDEFINED)
+                    }
+                    (name, operands) => filters::apply(state, name, operands),
+                }
             },
         );
     }

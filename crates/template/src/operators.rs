@@ -175,6 +175,9 @@ impl Operator {
             (Instruction::Slice, [value, ..]) if is_null_or_missing(value) => {
                 Ok(Value::from_object(EmptySlice))
             }
+            (Instruction::Slice, [.., step]) if step.is_integer() && !step.is_true() => {
+                incomplete(Value::from_object(EmptySlice))
+            }
             (Instruction::Slice, [value, start, stop, step]) => {
                 let [start, stop, step] = [start, stop, step].map(|bound| {
                     if is_absent(bound) {

@@ -132,7 +132,11 @@ fn analyze(code: &Instructions<'_>, filter: Option<&Expr<'_>>) -> Result<Analysi
             .flat_map(intent::compared_types)
             .map(Into::into)
             .collect(),
-        certain_failure: calls::certain_failure(&expressions),
+        certain_failure: calls::certain_failure(
+            &expressions,
+            instructions()
+                .any(|instruction| matches!(instruction, Instruction::StoreLocal("range"))),
+        ),
     })
 }
 

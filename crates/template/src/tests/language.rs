@@ -250,3 +250,34 @@ fn null_in_a_computed_list_is_not_printed_as_none() {
         "a[null] [1,null] a[1, 2]"
     );
 }
+
+#[test]
+fn loops_and_sizes_tolerate_a_missing_list() {
+    for (source, expected) in [
+        (
+            "{% for x in body.a %}{{ loop.cycle(*body.b) }}{{ loop.cycle('a', 'b') }}{% endfor %}",
+            "ab",
+        ),
+        (
+            "{% for x in body.a %}{{ loop.changed(x) }}{% endfor %}",
+            "truefalse",
+        ),
+        (
+            "{{ body.a | batch(body.b | length) }}{{ body.a[::body.b | length] }}",
+            "",
+        ),
+        (
+            "{% macro range(a) %}{{ a }}{% endmacro %}{{ range('x') }}",
+            "x",
+        ),
+    ] {
+        assert_eq!(
+            validate(source, Format::Text).unwrap().certain_failure,
+            None
+        );
+        assert_eq!(
+            render(Format::Text, source, r#"{"a":[2,2.0]}"#).unwrap(),
+            expected
+        );
+    }
+}

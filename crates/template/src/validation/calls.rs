@@ -3,7 +3,7 @@
 //! The source may be untrusted. A trial therefore gets only small literals and little fuel, and never another call's result.
 
 use minijinja::machinery::ast::{CallArg, CallType, Expr, UnaryOpKind};
-use minijinja::value::Kwargs;
+use minijinja::value::{Kwargs, Rest, ValueOrKwargs};
 use minijinja::{Environment, Error, ErrorKind, State, Value};
 
 use crate::environment::ENVIRONMENT;
@@ -24,9 +24,12 @@ const SAMPLES: &str = r#"["1", 1, [1], ["1"], {"a": 1}, [[1]], [["1"]], [{"a": 1
 
 type Callee = fn(&mut State<'_, '_>, &str, &[Value]) -> Result<Value, Error>;
 
-pub(super) fn certain_failure(expressions: &[&Expr<'_>]) -> Option<String> {
+pub(super) fn certain_failure(expressions: &[&Expr<'_>], redefines_range: bool) -> Option<String> {
     let mut environment = ENVIRONMENT.clone();
     environment.set_fuel(Some(FUEL));
+    if redefines_range {
+        environment.add_function("range", |_: Rest<ValueOrKwargs>| ());
+    }
     output::set_limit(MAX_OUTPUT);
     let samples: Vec<_> = json::parse(SAMPLES).ok()?.try_iter().ok()?.collect();
     expressions
