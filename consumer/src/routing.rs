@@ -24,7 +24,7 @@ use crate::reshape::script::Script;
 use crate::route::{self, Route, RouteIndex};
 use changes::RouteHistory;
 use state::{DestinationLoad, StoredPause};
-use tenant::TenantRouting;
+use tenant::{TenantMode, TenantRouting};
 
 /// What a configuration file says about a destination, apart from its settings.
 #[derive(Default)]
@@ -282,13 +282,15 @@ impl<D: Deliver> Routing<D> {
 
     /// Returns whether no route matches an event, and `unmatched = "skip"` applies to it.
     pub fn skips(&self, tenant: &str, source: &str, kind: &str) -> bool {
+        // A tenant of the file may have the name of a deleted one.
+        let own = || {
+            self.tenant(tenant)
+                .filter(|own| own.mode != TenantMode::Discard)
+        };
         !self.has_route(tenant, source, kind)
-            && self.routes.skips_unmatched(
-                self.tenant(tenant).map(|own| &*own.routes),
-                tenant,
-                source,
-                kind,
-            )
+            && self
+                .routes
+                .skips_unmatched(own().map(|own| &*own.routes), tenant, source, kind)
     }
 
     fn matching<'a>(

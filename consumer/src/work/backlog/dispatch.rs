@@ -24,13 +24,14 @@ use crate::parking::backlog::key::{AddReason, KeyBacklog, NewEntry};
 use crate::parking::backlog::record::{BacklogId, BacklogState, KeyRecord, PlacedEntry};
 use crate::parking::backlog::store::KeyLookup;
 use crate::parking::command::Change;
+use crate::parking::unrouted::NO_ROUTE;
 use crate::parking::{FailureRecord, Parking, ParkingError};
 use crate::reshape::input::InputCache;
 use crate::routing::changes::without;
 use crate::routing::filter::FilterResult;
 use crate::routing::{ActiveDestination, Routing};
 use crate::work::attempts::{AttemptResult, Origin, Selection, Undelivered};
-use crate::work::delivery::{NO_ROUTE, done_label, unattempted};
+use crate::work::delivery::{done_label, unattempted};
 use crate::work::{WorkError, WorkLease, report_parked};
 
 /// What happens at the destinations at which an event's key has no backlog yet.

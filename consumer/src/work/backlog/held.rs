@@ -10,10 +10,11 @@ use crate::destination::Deliver;
 use crate::failpoint;
 use crate::parking::backlog::key::{Release, RemovalReason};
 use crate::parking::backlog::record::{BacklogEntry, BacklogId, KeyRecord};
+use crate::parking::unrouted::NO_ROUTE;
 use crate::parking::{Parking, ParkingError};
 use crate::reshape::input::InputCache;
 use crate::routing::changes::without;
-use crate::work::delivery::{NO_ROUTE, unattempted_at};
+use crate::work::delivery::unattempted_at;
 
 impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
     /// Adds a held event to the backlogs of its destinations. The caller has the lease on `record`.

@@ -14,13 +14,14 @@ use crate::broker::REST;
 use crate::destination::Deliver;
 use crate::parking::backlog::key::{Release, RemovalReason};
 use crate::parking::backlog::record::{KeyRecord, PlacedEntry};
+use crate::parking::unrouted::{NO_ROUTE, unrouted_message};
 use crate::parking::{FailureRecord, Parking, ParkingError};
 use crate::reshape::input::InputCache;
 use crate::routing::changes::without;
 use crate::routing::tenant::TenantMode;
 use crate::work::WorkLease as _;
 use crate::work::attempts::{Origin, Selection, Undelivered, removal_message};
-use crate::work::delivery::{NO_ROUTE, unattempted, unattempted_at, unrouted_message};
+use crate::work::delivery::{unattempted, unattempted_at};
 use crate::work::rate::RateSchedule;
 
 /// How long an entry waits before its tenant is checked again.

@@ -125,3 +125,25 @@ async fn without_the_control_store_only_the_settings_of_an_events_arrival_can_sk
         fleet.during(story).await;
     }
 }
+
+#[test]
+fn a_deleted_tenant_does_not_hide_the_setting_of_the_files_tenant_with_its_name() {
+    let mut index = RouteIndex::new(only("hmac.sent"));
+    index.unmatched.default = Unmatched::Skip;
+    index
+        .unmatched
+        .tenants
+        .entry("acme".into())
+        .or_default()
+        .unmatched = Some(Unmatched::Park);
+    let deleted = TenantRouting::new(
+        1,
+        TenantMode::Discard,
+        ActiveDestinations::default(),
+        RouteIndex::default(),
+    );
+    let routing = Routing::<Effects>::new([].into(), BTreeMap::new(), index, Backoff::default())
+        .with_tenant("acme", Some(deleted));
+    let skips = ["acme", "other"].map(|tenant| routing.skips(tenant, "orders", "hmac.paid"));
+    assert_eq!(skips, [false, true]);
+}
