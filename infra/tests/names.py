@@ -248,7 +248,7 @@ worker_calls = {
 }
 made = {call.removesuffix("_batch") for call in re.findall(r"\b(?:client|sqs)\s*\.(\w+)\(\)", worker_code)}
 # The clients that call destinations and PostgreSQL.
-made -= {"clone", "cancel_token", "is_closed", "transaction"}
+made -= {"clone", "cancel_token", "is_closed", "reconnect", "transaction"}
 if "transact_write_items" in made:
     made -= {"transact_write_items"}
     made |= {f"{part}_item" if part != "condition_check" else "condition_check_item" for part in re.findall(r"\bitem\.(put|update|delete|condition_check)\(", worker_code)}
@@ -265,7 +265,7 @@ if others:
     problems.append(f"modules/worker: the role has actions of services that the worker does not call: {sorted(others)}")
 if set(re.findall(r'"s3:(\w+)"', role)) != {"PutObject"}:
     problems.append("modules/worker: a stage needs s3:PutObject and no other action")
-made = set(re.findall(r"\.client\(\)\s*\.await\s*\.(\w+)\(\)", text("consumer/src/destination/sqs.rs")))
+made = set(re.findall(r"\.client\(\)\s*\.await\s*\.(\w+)\(\)", text("consumer/src/destination/sqs.rs"))) - {"config"}
 allowed = {re.sub(r"(?<!^)([A-Z])", r"_\1", name).lower() for name in re.findall(r'"sqs:(\w+)"', text("infra/modules/worker/brokers.tf"))}
 if made != allowed:
     problems.append(f"the calls of SQS destinations and the actions allowed differ: {sorted(made ^ allowed)}")
