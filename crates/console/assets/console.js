@@ -2,6 +2,13 @@
 'use strict';
 
 const REGION = '[data-refresh]';
+const ACTIONS = '.title .actions';
+const LOAD_TIMEOUT = 30000;
+
+// No event reports that a navigation was abandoned, so it counts as pending for a limited time.
+let navigationDeadline = 0;
+addEventListener('beforeunload', () => (navigationDeadline = performance.now() + LOAD_TIMEOUT));
+addEventListener('pageshow', () => (navigationDeadline = 0));
 
 // Replacing the region would take away the reader's selection.
 function isInUse(region) {
@@ -12,22 +19,36 @@ function isInUse(region) {
 function replace(region, fresh) {
   const link = region.contains(document.activeElement) && document.activeElement.getAttribute('href');
   const target = link && [...fresh.querySelectorAll('a')].find((other) => other.getAttribute('href') === link);
-  // A link with the keyboard's focus must not disappear.
-  if (link && !target && document.activeElement.matches(':focus-visible')) return;
+  // A link with the keyboard's focus must not disappear, except in the last update.
+  if (link && !target && fresh.matches(REGION) && document.activeElement.matches(':focus-visible')) return;
   if (!fresh.isEqualNode(region)) region.replaceWith(fresh);
   if (target) target.focus({ preventScroll: true });
 }
 
+// An unchanged button or question keeps its focus, and stays open.
+function replaceActions(actions, fresh) {
+  const current = [...actions.children];
+  const next = [...fresh.children];
+  next.forEach((action, index) => {
+    if (!current[index]) actions.append(action);
+    else if (current[index].innerHTML !== action.innerHTML) current[index].replaceWith(action);
+  });
+  for (const action of current.slice(next.length)) action.remove();
+}
+
 async function refresh(region) {
-  const response = await fetch(location.href, { signal: AbortSignal.timeout(30000) });
-  // The session has ended.
-  if (response.redirected) return location.reload();
+  const response = await fetch(location.href, { signal: AbortSignal.timeout(LOAD_TIMEOUT) });
+  if (response.redirected) {
+    // The session has ended. A reload would cancel a pending navigation.
+    if (performance.now() >= navigationDeadline) location.reload();
+    return;
+  }
   const page = new DOMParser().parseFromString(await response.text(), 'text/html');
-  const fresh = page.querySelector(REGION);
-  // The work that the page follows has ended, which also changes its buttons.
-  if (!fresh && response.ok && 'reload' in region.dataset) return location.reload();
+  const fresh = page.querySelector(`${REGION}, [data-progress]`);
   if (!fresh) throw new Error(response.statusText);
   replace(region, fresh);
+  // The work that the page follows has ended, which also changes its buttons.
+  if (!fresh.matches(REGION)) replaceActions(document.querySelector(ACTIONS), page.querySelector(ACTIONS));
 }
 
 async function follow() {

@@ -81,9 +81,16 @@ fn actions(visit: &Visit, key: &ParkedKey) -> Markup {
     if lacks_route(key) && !is_at_destination && !visit.is_operator() {
         return button("retry", "Retry", "primary");
     }
+    // An update closes a question whose markup has changed, so one that was opened for an earlier failure does not stay open.
+    let first = key.events.first();
+    let skip = html! {
+        div data-event=[first.map(|event| &event.id)] data-error=[first.and_then(|event| event.error.as_ref())] {
+            (button("skip", "Skip the event", "danger"))
+        }
+    };
     html! {
         (confirmation("Drop", &question, button("drop", "Drop all events", "danger")))
-        (confirmation("Skip", "Remove the event that failed without delivering it, and retry the others? If one item of a split event failed, only that item is removed.", button("skip", "Skip the event", "danger")))
+        (confirmation("Skip", "Remove the event that failed without delivering it, and retry the others? If one item of a split event failed, only that item is removed.", skip))
         @if key.retrying { (button("stop", "Stop retrying", "")) } @else { (button("retry", "Retry", "primary")) }
     }
 }
@@ -100,7 +107,7 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
     let found: List<ParkedKey> = visit.get(&with_query("/parked", &[("key", name)])).await?;
     let key = found.items.first();
     let body = html! {
-        div data-refresh=[key.is_some_and(|key| key.retrying).then_some(1)] data-reload {
+        div data-refresh=[key.is_some_and(|key| key.retrying).then_some(1)] data-progress {
             @if visit.fields.get("unchanged").is_some() {
                 (notice("warn", "nothing was changed", Some("someone else may have been first, or these events are not yours to remove")))
             }

@@ -7,6 +7,8 @@ use super::*;
 
 async fn run_in_browser(name: &str, variables: &[(&str, &str)]) {
     let output = Command::new("node")
+        // This reporter ends with the failures.
+        .arg("--test-reporter=spec")
         .arg(format!(
             "{}/console/{name}.test.mjs",
             env!("CARGO_MANIFEST_DIR")
@@ -28,6 +30,11 @@ async fn run_in_browser(name: &str, variables: &[(&str, &str)]) {
 #[tokio::test]
 async fn failures_are_found_and_repaired() {
     run_in_browser("console", &[]).await;
+}
+
+#[tokio::test]
+async fn updates_do_not_interrupt_the_user() {
+    run_in_browser("updates", &[]).await;
 }
 
 #[tokio::test]
