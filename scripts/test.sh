@@ -59,10 +59,23 @@ run() {
         { grep --text --line-buffered '' || true; } | tee -a "$work/log"
 }
 
+# Repeats the end of each failed test's output, because CI systems may keep only the end of a log.
+repeat_failures() {
+    awk '/^---- .* stdout ----$/ || /^failures:$/ {
+            if (heading) print heading
+            for (i = count > 40 ? count - 40 : 0; i < count; i++) print lines[i]
+            heading = /^----/ ? $0 : ""
+            count = 0
+            next
+        }
+        heading && NF { lines[count++] = substr($0, 1, 300) }' "$work/log"
+}
+
 report() {
     echo "The slowest tests:"
     sed -n 's/^test \([^ ]*\) .*<\([0-9.]*\)s>$/\2 \1/p' "$work/log" | LC_ALL=C sort -rn |
         LC_ALL=C awk '{ printf "%7.1f s  %s\n", $1, $2 }' | tee -a "${TEST_DURATIONS:-/dev/null}" | sed -n 1,10p
+    repeat_failures
     sed -n 's/^test \(.*\) \.\.\. FAILED.*/FAILED: \1/p' "$work/log"
     awk '/^test result: / { passed += $4; failed += $6; ignored += $8 }
         END { printf "%d passed, %d failed, %d skipped\n", passed, failed, ignored }' "$work/log"

@@ -56,6 +56,12 @@ class Levels(unittest.TestCase):
         self.passed("test", status=1)
         self.assertIn("FAILED: whole", self.printed)
 
+    def test_the_report_repeats_the_end_of_a_failure(self):
+        self.checkout.write("tests/e2e.rs", '#[test] fn whole() { panic!("first{}last", "\\nline\\n".repeat(50)) }')
+        self.passed("test", "whole", status=1)
+        report = self.printed.split("The slowest tests:")[1]
+        self.assertRegex(report, r"---- whole stdout ----\n(line\n)+last\n")
+
     def test_a_process_that_outlives_the_tests_fails_the_run(self):
         self.write_test_that_runs("sleep 600 >/dev/null 2>&1 &")
         self.assertIn("whole", self.passed("test", status=1))
