@@ -15,6 +15,7 @@ mod delivery;
 pub(crate) mod items;
 pub(crate) mod large;
 mod message;
+mod owed_record;
 pub(crate) mod rate;
 mod reload;
 mod replay;

@@ -8,7 +8,7 @@ use super::backlog::dispatch::{DispatchMode, DispatchProgress};
 use super::backlog::patience::PendingMessages;
 use super::delivery::{DeliveryResult, done_label};
 use super::{
-    LOG_TARGET, Processor, WorkError, WorkLease, WorkOutcome, age_record, park, unmatched,
+    LOG_TARGET, Processor, WorkError, WorkLease, WorkOutcome, age_record, owed_record, park,
 };
 use crate::clock::wall_ms;
 use crate::destination::Deliver;
@@ -36,6 +36,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         let mut was_noted = !lookup.done.is_empty();
         let needs_check = self.refresh.get().is_some()
             || was_noted
+            || event.receives > 1
             || !lookup.records.is_empty()
             || !self.has_route(event);
         if needs_check && let Some(outcome) = Box::pin(self.set_aside(event, &lookup, hold)).await?
@@ -110,7 +111,6 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         let done = &lookup.done;
         let read = || self.lost_routes(event, done);
         if event.receives > 1
-            && !self.has_route(event)
             && let Some(failed) = self.insist(event.group(), &**hold, read).await?
         {
             return Box::pin(self.park_for_all(event, failed, done.clone(), &**hold))
@@ -265,7 +265,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
                     // An event that is parked without an attempt may have records from an earlier receive.
                     2.. => acknowledged
                         .and(parking.forget(&age_record::key(known_by)).await)
-                        .and(parking.forget(&unmatched::record_key(event)).await),
+                        .and(parking.forget(&owed_record::key(event)).await),
                     _ => acknowledged,
                 }
             }

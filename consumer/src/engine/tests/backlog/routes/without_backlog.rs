@@ -20,7 +20,8 @@ fn set_mode(work: &Processor<Effects, FileParking>, mode: TenantMode) {
 
 /// Sends two events of one key to `a` and `b`. While the first waits for `a`, takes `steps`: routes, `retry`, `none` for no
 /// routes, `drop` for `to = []`, or `returns` for routes that last only until the key is marked for retry.
-/// `enable` turns the backlog on, `pause` and `resume` concern the tenant, and `reject` makes `b` fail once.
+/// `enable` turns the backlog on, `pause` and `resume` concern the tenant, `reject` makes `b` fail once, and `fail` stops `c`.
+/// `restart` starts another worker with the routes that follow. Destinations recover after the last worker's first step.
 /// Returns the events of `a`, `b` and `c`, and the number of parked events.
 async fn outcome(steps: &str) -> ([String; 3], u64) {
     let names = ["a", "b", "c"];
@@ -32,41 +33,55 @@ async fn outcome(steps: &str) -> ([String; 3], u64) {
     for id in numbered("e", 2) {
         fleet.send("a+b", "e", &id);
     }
-    fleet
-        .during(async |work| {
-            sleep(seconds(10)).await;
-            for step in steps.split(' ') {
-                match step {
-                    "retry" => drop(asked(&*fleet.rig.parking, CommandKind::Retry, None).await),
-                    "returns" => {
-                        fleet.reload(work, all_to("a+b"));
-                        let keys = vec![("e".to_owned(), 0)];
-                        work.resume_unrouted(keys, &mut ParkingCauses::default())
-                            .await
-                            .unwrap();
-                        continue;
-                    }
-                    "enable" => store.put_setting(ENABLED, "true").await.unwrap(),
-                    "pause" => set_mode(work, TenantMode::Hold),
-                    "resume" => set_mode(work, TenantMode::Deliver),
-                    "reject" => {
-                        fleet.destinations["b"].fail("e0", Failure::Permanent("no".into()), 1);
-                    }
-                    "none" => fleet.reload(work, Vec::new()),
-                    "drop" => fleet.reload(
-                        work,
-                        vec![Route {
-                            to: Vec::new(),
-                            ..Route::all_to("")
-                        }],
-                    ),
-                    names => fleet.reload(work, all_to(names)),
-                }
-                fleet.destinations["a"].heal();
+    let runs: Vec<_> = steps.split("restart").collect();
+    for (index, run) in runs.iter().enumerate() {
+        let mut steps = run.split_whitespace();
+        let is_last = index + 1 == runs.len();
+        if index > 0 {
+            fleet.rig.queue.state().waiting[0].receives = 2;
+            fleet.rig.stop = CancellationToken::new();
+            fleet.first_routes = steps.next().map(all_to);
+        }
+        fleet
+            .during(async |work| {
                 sleep(seconds(10)).await;
-            }
-        })
-        .await;
+                for step in steps {
+                    match step {
+                        "retry" => drop(asked(&*fleet.rig.parking, CommandKind::Retry, None).await),
+                        "returns" => {
+                            fleet.reload(work, all_to("a+b"));
+                            let keys = vec![("e".to_owned(), 0)];
+                            work.resume_unrouted(keys, &mut ParkingCauses::default())
+                                .await
+                                .unwrap();
+                            continue;
+                        }
+                        "enable" => store.put_setting(ENABLED, "true").await.unwrap(),
+                        "pause" => set_mode(work, TenantMode::Hold),
+                        "resume" => set_mode(work, TenantMode::Deliver),
+                        "reject" => {
+                            fleet.destinations["b"].fail("e0", Failure::Permanent("no".into()), 1);
+                        }
+                        "fail" => fleet.fail("c", &["e0"]),
+                        "none" => fleet.reload(work, Vec::new()),
+                        "drop" => fleet.reload(
+                            work,
+                            vec![Route {
+                                to: Vec::new(),
+                                ..Route::all_to("")
+                            }],
+                        ),
+                        names => fleet.reload(work, all_to(names)),
+                    }
+                    if is_last {
+                        fleet.destinations["a"].heal();
+                        fleet.destinations["c"].heal();
+                    }
+                    sleep(seconds(10)).await;
+                }
+            })
+            .await;
+    }
     let seen = names.map(|name| fleet.seen(name).join(" "));
     (seen, fleet.rig.amount().await.events)
 }
@@ -122,4 +137,27 @@ async fn a_retry_during_the_tenants_pause_leaves_no_destination_out() {
 async fn a_failed_retry_keeps_the_destinations_and_waits_for_an_operator() {
     assert_outcome("none reject a+b", ["e0", "", ""], 2).await;
     assert_outcome("none reject a+b a retry a+b", ["e0 e1", "e0 e1", ""], 0).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restart_with_fewer_routes_leaves_no_destination_out() {
+    assert_outcome("restart b", ["", "", ""], 2).await;
+    for steps in [
+        "restart b a+b",
+        "restart a a+b",
+        "restart a+b restart b a+b",
+    ] {
+        assert_outcome(steps, ["e0 e1", "e0 e1", ""], 0).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restart_hands_the_event_over_to_a_replacement() {
+    assert_outcome("restart b+c", ["", "e0 e1", "e0 e1"], 0).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restart_follows_the_reloads_before_it() {
+    assert_outcome("a+b+c restart b+c", ["", "", ""], 2).await;
+    assert_outcome("fail b+c restart b b+c", ["", "e0 e1", "e0 e1"], 0).await;
 }
