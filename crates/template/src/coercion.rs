@@ -6,6 +6,7 @@ use minijinja::{Error, ErrorKind, State, Value};
 use crate::absent::{incomplete, is_absent};
 use crate::arguments::map_argument;
 use crate::decimal::{self, Decimal};
+use crate::group::ItemGroup;
 use crate::json::{Container, JsonText, MAX_DEPTH};
 
 /// Returns whether other data could have avoided the error.
@@ -110,6 +111,9 @@ fn convert(state: &State<'_, '_>, value: &Value, depth: usize) -> Result<Option<
                 .zip(items)
                 .collect::<Kwargs>()
                 .into(),
+            _ if value.downcast_object_ref::<ItemGroup>().is_some() => {
+                Value::from_object(ItemGroup(items))
+            }
             _ if value.is_tuple() => Tuple::from(items).into(),
             ValueKind::Map => Value::from_pairs(keys.into_iter().zip(items)),
             _ => items.into(),

@@ -1,12 +1,14 @@
 //! Extends the filters, such as `upper` and `map`, to absent values and decimals.
 
+mod order;
+
 use minijinja::value::{Kwargs, ValueKind, from_args};
 use minijinja::{Error, ErrorKind, State, Value};
 
 use crate::absent::{is_absent, is_null_or_missing};
-use crate::arguments::{arrange, map_argument, named};
+use crate::arguments::{arrange, map_argument};
 use crate::coercion::{tolerate, with_numbers};
-use crate::decimal::{Decimal, to_number};
+use crate::decimal::to_number;
 use crate::json::invalid;
 use crate::output::or_empty_text;
 use crate::{operators, patterns, text, time};
@@ -97,16 +99,16 @@ fn attempt(state: &mut State<'_, '_>, name: &str, operands: &[Value]) -> Result<
             built_in(state, &with_input(time::normalize(input)))
         }
         "dictsort" if option("by").as_str() == Some("value") => {
-            with_numbers(state, operands, built_in)
+            let pairs = with_numbers(state, operands, built_in)?;
+            order::with_original_values(state, &pairs, input)
         }
-        "max" | "min" | "sort" | "unique"
-            if option("attribute").is_undefined() && has_decimal_items(state, input)? =>
-        {
-            order_decimals(state, name, input, &argument(0))
+        "groupby" | "max" | "min" | "sort" | "unique" => {
+            match order::with_digits(state, name, input, &argument(0))? {
+                Some(result) => Ok(result),
+                None => with_numbers(state, operands, built_in),
+            }
         }
-        "abs" | "float" | "groupby" | "int" | "max" | "min" | "round" | "sort" | "unique" => {
-            with_numbers(state, operands, built_in)
-        }
+        "abs" | "float" | "int" | "round" => with_numbers(state, operands, built_in),
         _ => built_in(state, operands),
     }
 }
@@ -222,38 +224,4 @@ fn name_in<'a>(state: &mut State<'_, '_>, kind: &str, name: &'a Value) -> Result
         ErrorKind::UnknownFilter
     };
     Err(Error::new(kind, format!("`{text}`")))
-}
-
-fn has_decimal_items(state: &mut State<'_, '_>, input: &Value) -> Result<bool, Error> {
-    let decimals = collect(state, input, &mut |_, item| {
-        Ok(item
-            .downcast_object_ref::<Decimal>()
-            .is_some()
-            .then_some(item))
-    })?;
-    Ok(decimals.is_true())
-}
-
-/// Applies a filter that orders or chooses items to their numbers, and returns the items with their digits.
-fn order_decimals(
-    state: &mut State<'_, '_>,
-    name: &str,
-    input: &Value,
-    options: &Value,
-) -> Result<Value, Error> {
-    let pairs = collect(state, input, &mut |_, item| {
-        Ok(Some(vec![to_number(&item), item].into()))
-    })?;
-    let by_number: Kwargs = named(options)
-        .into_iter()
-        .flatten()
-        .chain([("attribute".into(), "0".into())])
-        .collect();
-    let result = state.apply_filter(name, &[pairs, by_number.into()])?;
-    match name {
-        "max" | "min" => result.get_item_by_index(1),
-        _ => collect(state, &result, &mut |_, pair| {
-            pair.get_item_by_index(1).map(Some)
-        }),
-    }
 }

@@ -22,6 +22,7 @@ mod coercion;
 mod decimal;
 mod environment;
 mod filters;
+mod group;
 mod input;
 mod json;
 mod methods;

@@ -180,6 +180,30 @@ fn sorting_with_options_keeps_digits() {
 }
 
 #[test]
+fn ordering_and_grouping_by_an_attribute_keeps_digits() {
+    for (filter, expected) in [
+        ("sort(attribute='n')", r#"[{"n":9},{"n":10.50}]"#),
+        ("sort(attribute='other, n')", r#"[{"n":9},{"n":10.50}]"#),
+        ("unique(attribute='n')", r#"[{"n":10.50},{"n":9}]"#),
+        ("max(attribute='n')", r#"{"n":10.50}"#),
+        ("groupby('n')", r#"[[9,[{"n":9}]],[10.50,[{"n":10.50}]]]"#),
+        ("groupby('other', 1)", r#"[[1,[{"n":10.50},{"n":9}]]]"#),
+        (
+            "groupby('n') | sort(true, attribute='grouper') | map(attribute='grouper')",
+            "[10.50,9]",
+        ),
+        ("first | dictsort(by='value')", r#"[["n",10.50]]"#),
+    ] {
+        for rows in [
+            "[{'n': body.price}, {'n': 9}]",
+            r#"'[{"n":10.50},{"n":9}]' | fromjson"#,
+        ] {
+            assert_texts(&[(&format!("{{{{ {rows} | {filter} | tojson }}}}"), expected)]);
+        }
+    }
+}
+
+#[test]
 fn date_filters_read_the_times_of_providers() {
     assert_texts(&[
         (
