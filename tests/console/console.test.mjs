@@ -63,6 +63,16 @@ scenario('the overview counts deliveries, and each problem links to its fix', {}
   assert.deepEqual(audited, ['skip', 'resume', 'pause', 'test']);
 });
 
+scenario('a destination that limits requests is shown as such', {}, async ({ sample, signInAs, finds, follow, sees }) => {
+  await sample.addTenant('acme');
+  sample.respond = () => [429, '', { 'retry-after': '600' }];
+  await sample.send('acme', {});
+  await signInAs();
+  await finds('', 'rate-limited');
+  await follow(/acme\/app/);
+  await sees('This destination is limiting requests');
+});
+
 scenario('the API and the console skip one item of a split event', {}, async ({ sample, page, signInAs, finds, sees, press }) => {
   await sample.addTenant('acme');
   await sample.api('PUT', 'tenants/acme/destinations/app', { url: `${sample.applicationUrl}/acme`, allow_private: true, transform: 'split', transform_options: { items: '/items' } });

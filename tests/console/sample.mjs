@@ -33,7 +33,7 @@ export class Sample {
   accepted = [];
   /** The headers of the application's latest request. */
   latestHeaders = {};
-  /** Returns the status and the body of the application's response. */
+  /** Returns the status, the body and any headers of the application's response. */
   respond = () => [200, 'ok'];
   #orders = 1000;
   #processes = [];
@@ -44,10 +44,10 @@ export class Sample {
       const chunks = [];
       request.on('data', (chunk) => chunks.push(chunk)).on('end', () => {
         const body = Buffer.concat(chunks).toString();
-        const [status, text] = this.respond(request.url, body);
+        const [status, text, headers] = this.respond(request.url, body);
         this.latestHeaders = request.headers;
         if (status === 200) this.accepted = [...this.accepted.slice(-999), `${request.url} ${body}`];
-        response.writeHead(status).end(text);
+        response.writeHead(status, headers).end(text);
       });
     });
     await once(this.application.listen(0, '127.0.0.1'), 'listening');

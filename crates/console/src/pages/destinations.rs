@@ -33,6 +33,7 @@ impl Destination {
             _ if self.is_paused => "paused",
             _ if self.latest.name.ends_with("/(held)") => "waiting",
             _ if !self.has_history => "unknown",
+            latest if latest.failing && latest.status == Some(429) => "rate-limited",
             LatestResults { failing: true, .. } => "failing",
             LatestResults {
                 succeeded_at: Some(_),
@@ -253,6 +254,8 @@ async fn details(visit: &Visit, message: Markup) -> Result<Reply> {
             (notice("warn", "this destination is paused", Some("its events wait in the backlog until it is resumed")))
         } @else if latest.circuit_open {
             (notice("warn", "the circuit is open", Some("Hookgate sends probes, and delivers the backlog in order as soon as one succeeds")))
+        } @else if destination.state() == "rate-limited" {
+            (notice("warn", "this destination is limiting requests", Some("events wait as long as its Retry-After header asks, up to 10 minutes at a time. To avoid that, lower the destination's rate")))
         }
         dl.card.facts {
             div { dt { "Health" } dd { (badge(destination.state())) } }

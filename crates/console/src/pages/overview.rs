@@ -133,7 +133,8 @@ fn attention(
     keys: &Result<List<ParkedKey>>,
 ) -> Markup {
     let mut troubled = destinations::combine(health, backlogs);
-    troubled.retain(|destination| matches!(destination.state(), "failing" | "paused"));
+    troubled
+        .retain(|destination| matches!(destination.state(), "failing" | "rate-limited" | "paused"));
     let rejecting: Vec<_> = health
         .iter()
         .flat_map(|health| &health.sources)

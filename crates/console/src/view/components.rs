@@ -15,7 +15,8 @@ pub(crate) fn badge(state: &str) -> Markup {
             | "matched" => "good",
             "parked" | "failed" | "failing" | "rejected" | "rejecting" | "replay-failed"
             | "full" => "bad",
-            "waiting" | "paused" | "retrying" | "running" | "selecting" | "limited" => "warn",
+            "waiting" | "paused" | "retrying" | "running" | "selecting" | "limited"
+            | "rate-limited" => "warn",
             _ => "plain",
         };
     html! { span class={ "badge " (tone) } { (state) } }
