@@ -14,6 +14,14 @@ fn the_sandbox_gives_the_results_in_the_tables() {
 }
 
 #[test]
+fn the_sandbox_has_fuel_for_a_long_loop() {
+    let source = "{% for i in range(20000) %}{% if i + 1 == 20000 %}{{ i }}{% endif %}{% endfor %}";
+    let template = loader(None, false).template(source, Format::Json);
+    let items = template.run(&InputEvent::default().into()).unwrap();
+    assert_eq!(items[0].body, &b"19999"[..]);
+}
+
+#[test]
 fn redact_keeps_the_other_bytes_in_any_charset() {
     let options = r#"{"fields": ["é"], "replacement": ""}"#;
     let redact = loader(None, false)

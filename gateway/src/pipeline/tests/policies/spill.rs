@@ -2,6 +2,7 @@
 
 use hookgate_message::Received;
 use hookgate_payloads::{PayloadLocation, PayloadStore};
+use hookgate_plugin_host::ordering::KeyLocator;
 use tempfile::TempDir;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -162,4 +163,16 @@ async fn an_event_that_may_have_been_sent_without_a_claim_is_a_possible_duplicat
     throttles.store(0, Ordering::SeqCst);
     let _drain = rig.start_draining().await;
     assert_eq!(rig.drained().await, ["a 0 possible-duplicate spilled"]);
+}
+
+#[tokio::test]
+async fn a_spilled_event_keeps_its_chosen_ordering_key() {
+    let (mut rig, _directory) = spilling();
+    rig.identity.ordering_key = KeyLocator::parse("json:/customer").unwrap();
+    rig.spill_after(0, r#"{"customer":"ann"}"#).await;
+    let _drain = rig.start_draining().await;
+    rig.drained().await;
+    let message = &rig.messages()[0].message;
+    assert_eq!(message.attribute("ce-subject"), Some("ann"));
+    assert!(message.group_id.ends_with("ann"));
 }
