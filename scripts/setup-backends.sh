@@ -23,7 +23,10 @@ npm_install docs/guides/consumers "$target/node" "the TypeScript example consume
 pip_install tests/applications/requirements.txt "$target/applications/venv" "the Python test application's libraries"
 npm_install tests/applications "$target/applications" "the JavaScript test application's libraries"
 pip_install tests/management/requirements.txt "$target/management/venv" "the OpenAPI tools that test the management API"
-[ -n "${CHROMIUM:-}" ] || command -v chromium >/dev/null 2>&1 || apt_install "in which the console is tested" chromium
+if [ -z "${CHROMIUM:-}" ] && ! command -v chromium-headless-shell >/dev/null 2>&1; then
+    # Not every distribution has the headless shell. The whole browser works too, but more slowly.
+    (apt_install "in which the console is tested" chromium-headless-shell) || command -v chromium >/dev/null 2>&1
+fi
 npm_install tests/console "$target/console" "the browser driver and the accessibility checker"
 # SeaweedFS checks the signatures of requests. Debian has no package of it.
 conda_install seaweedfs 4.18 hfc2019e_0 9267bfd6eaa3b3c0fd8278f28cca98b8f63c8593b1ab02b309aad26043445288 \

@@ -7,9 +7,10 @@ import { TARGET } from './sample.mjs';
 
 export const requireTool = createRequire(join(TARGET, 'console/'));
 
-/** Starts the browser that `CHROMIUM` names, or else `chromium` on the path. */
+/** Starts the browser that `CHROMIUM` names, or else one on the path. The headless shell takes much less CPU time. */
 export function launch() {
-  const executablePath = process.env.CHROMIUM ?? process.env.PATH.split(delimiter).map((directory) => join(directory, 'chromium')).find(existsSync);
+  const find = (name) => process.env.PATH.split(delimiter).map((directory) => join(directory, name)).find(existsSync);
+  const executablePath = process.env.CHROMIUM ?? find('chromium-headless-shell') ?? find('chromium');
   if (!executablePath) throw new Error('Chromium is not installed: run `make backends`, or set CHROMIUM');
   return requireTool('playwright-core').chromium.launch({ executablePath });
 }
