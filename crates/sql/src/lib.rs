@@ -21,3 +21,11 @@ pub fn expand(sql: &str, replacement: impl Fn(&str) -> String) -> String {
     }
     expanded
 }
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn sqlite_has_the_fix_for_corruption_when_the_write_ahead_log_is_reset() {
+        assert!(rusqlite::version_number() >= 3_051_003);
+    }
+}

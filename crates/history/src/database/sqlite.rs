@@ -256,7 +256,7 @@ impl Database for Sqlite {
                 *size = connection.query_row(
                     "SELECT page_count * page_size FROM pragma_page_count, pragma_page_size",
                     [],
-                    |row| row.get(0),
+                    |row| row.get(0).map(i64::unsigned_abs),
                 )?;
             }
         }
