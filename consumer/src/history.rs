@@ -44,7 +44,7 @@ fn attempt_step(
 impl WorkerHistory {
     /// Records the event itself, in case the gateway could not.
     pub fn event(&self, event: &Event) {
-        if self.0.is_enabled() {
+        if self.0.is_enabled() && !event.is_damaged() {
             self.0.event(EventRecord {
                 message: event.whole(),
                 queued_at: 0,
@@ -56,7 +56,7 @@ impl WorkerHistory {
     /// Calls `step` unless the history is off or the message is not in the gateway's format.
     fn record(&self, event: &Event, step: impl FnOnce(&Received<'_>) -> Step) {
         if self.0.is_enabled()
-            && let Ok(received) = Received::read_unresolved(&event.message)
+            && let Ok(received) = Received::read_unresolved(&event.unverified_message())
         {
             self.0.step(&received, step(&received));
         }

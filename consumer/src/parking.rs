@@ -15,7 +15,9 @@
 pub(crate) mod any;
 pub(crate) mod backlog;
 mod change;
+pub(crate) mod checksum;
 pub mod command;
+pub(crate) mod damaged;
 pub mod dynamodb;
 mod error;
 pub mod file;

@@ -33,7 +33,7 @@ use super::command::{Audit, Change, Step};
 use super::view::parked_in_backlog;
 use super::{
     FINISHED, Key, KeyState, MAX_LEASE_AHEAD, NEXT_PLACE, ParkedEvent, Parking, ParkingError,
-    lease_duration,
+    damaged, lease_duration,
 };
 use crate::aws::ClientSettings;
 use crate::event::Event;
@@ -121,10 +121,12 @@ impl DynamoParking {
             packed.extend_from_slice(read(&item, "event", as_bytes)?);
         }
         let state: EventState = serde_json::from_str(read(head, "state", as_text)?)?;
+        let event = unpacked(&packed)
+            .unwrap_or_else(|_| damaged::placeholder(damaged::salvage(&packed), group, sequence));
         Ok(Some(ParkedEvent {
-            event: unpacked(&packed)?,
+            failed: event.is_damaged().then(damaged::failure).or(state.failed),
+            event,
             parked_at: state.parked_at,
-            failed: state.failed,
             done: state.done,
             acknowledged: is_acknowledged(head)?,
         }))

@@ -6,6 +6,8 @@ pub(crate) mod backlog_tables;
 pub(crate) mod database;
 mod read_queue;
 pub(crate) mod tables;
+#[cfg(test)]
+mod testing;
 
 use std::path::Path;
 use std::sync::Arc;

@@ -15,7 +15,7 @@ use super::command::{Audit, Change};
 use super::view::parked_in_backlog;
 use super::{
     FINISHED, Key, KeyState, MAX_LEASE_AHEAD, NEXT_PLACE, ParkedEvent, Parking, ParkingError,
-    lease_duration,
+    checksum, lease_duration,
 };
 use crate::event::Event;
 use crate::failpoint;
@@ -123,7 +123,7 @@ impl Session<'_> {
         let add = "
             WITH added AS (INSERT INTO {schema}.parked_events VALUES ($1, $2, $3, $4, $5::json))
             UPDATE {schema}.parked_keys SET events = events + 1 WHERE key = $1";
-        let (event, record) = (&parked.event, serde_json::to_string(&parked)?);
+        let (event, record) = (&parked.event, checksum::encode(&parked, None)?);
         let (group, effect) = (event.group(), event.known_by());
         self.rows(
             add,
@@ -254,7 +254,7 @@ impl Parking for PostgresParking {
     }
 
     async fn fail_again(&self, parked: &ParkedEvent) -> Result<(), ParkingError> {
-        let (event, record) = (&parked.event, serde_json::to_string(parked)?);
+        let (event, record) = (&parked.event, checksum::encode(parked, None)?);
         let (session, group) = (self.begin().await?, event.group());
         session.lock(group).await?;
         let note = "

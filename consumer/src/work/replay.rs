@@ -10,13 +10,14 @@ use hookgate_payloads::PayloadError;
 use super::attempts::Origin;
 use super::backlog::dispatch::DispatchMode;
 use super::delivery::{DeliveryResult, unattempted};
-use super::tenants::has_been_held;
+use super::tenants::{has_been_held, source_of};
 use super::{Processor, WorkError, WorkLease, report_failed_again};
 use crate::destination::Deliver;
 use crate::event::Event;
 use crate::failpoint;
 use crate::parking::backlog::key::AddReason;
 use crate::parking::backlog::record::{KeyRecord, RetryRate};
+use crate::parking::damaged::DAMAGED;
 use crate::parking::{FailureRecord, ParkedEvent, Parking, is_finished};
 use crate::routing::changes::without;
 use crate::routing::tenant::TenantMode;
@@ -29,6 +30,9 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         rate: RetryRate,
         hold: &Arc<H>,
     ) -> Result<bool, WorkError> {
+        if parked.event.is_damaged() {
+            return Box::pin(self.retry_damaged(parked, &**hold)).await;
+        }
         // An earlier retry that crashed may have reached more destinations than the parked record lists.
         let (event, mut lookup) = (&parked.event, self.look_up(&parked.event).await?);
         self.telemetry.history.event(event);
@@ -94,6 +98,18 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
                 self.fail_again(parked, failed, done, &**hold).await
             }
         }
+    }
+
+    async fn retry_damaged(
+        &self,
+        parked: ParkedEvent,
+        hold: &impl WorkLease,
+    ) -> Result<bool, WorkError> {
+        if self.discards_damaged(source_of(&parked.event).0) {
+            return self.unpark(&parked, &[], false, hold).await;
+        }
+        self.fail_again(parked, unattempted(DAMAGED.into()), Vec::new(), hold)
+            .await
     }
 
     /// Removes an event that has reached the destinations `at`, or their backlogs. Returns whether its key has more events.

@@ -92,6 +92,15 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         }
     }
 
+    /// Returns whether a damaged event can be removed, because its tenant is deleted.
+    pub(super) fn discards_damaged(&self, tenant: &str) -> bool {
+        let routing = self.routing.load();
+        !routing.file_tenants.contains(tenant)
+            && routing
+                .tenant(tenant)
+                .is_some_and(|known| known.mode == TenantMode::Discard)
+    }
+
     /// Returns `None` if an event can be routed now. Otherwise holds or discards it, and returns its new progress, which is
     /// empty if it was discarded. While the backlog is off, a held event waits here.
     pub(super) async fn hold_or_discard<H: WorkLease + Send + 'static>(

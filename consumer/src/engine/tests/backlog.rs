@@ -1,5 +1,6 @@
 //! Tests when events move to the backlog and how it drains, using a paused clock.
 
+mod damage;
 mod routes;
 mod unmatched;
 

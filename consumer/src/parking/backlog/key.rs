@@ -275,7 +275,10 @@ impl KeyBacklog {
         {
             match self.entry_from(&position).await? {
                 Some(other) if other.position != position => break,
-                Some(other) if other.entry.event.effect == new.entry.event.effect => {
+                Some(other)
+                    if other.entry.event.effect == new.entry.event.effect
+                        && !other.entry.event.is_damaged() =>
+                {
                     return Ok((position, true));
                 }
                 Some(_) => position.push(NEXT_PLACE),

@@ -5,9 +5,9 @@ use hookgate_message::Received;
 use serde::{Deserialize, Serialize};
 
 use super::route_check::RouteCheck;
-use crate::clock::milliseconds;
+use crate::clock::{milliseconds, wall_ms};
 use crate::event::Event;
-use crate::parking::{FailureRecord, ParkingError, lease_duration};
+use crate::parking::{FailureRecord, ParkingError, checksum, damaged, lease_duration};
 
 /// The maximum length of [`KeyRecord::earlier_routes`], which bounds the size of a record.
 const MAX_EARLIER_ROUTES: usize = 15;
@@ -314,19 +314,36 @@ impl BacklogEntry {
     /// Serializes the entry as JSON without the event's body, followed by a newline and the body.
     pub fn encode(&mut self) -> Result<Vec<u8>, ParkingError> {
         let body = std::mem::take(&mut self.event.body);
-        let head = serde_json::to_vec(self);
+        let encoded = checksum::encode(self, Some(&body));
         self.event.body = body;
-        Ok([&head?[..], b"\n", self.event.body.as_bytes()].concat())
+        encoded.map(String::into_bytes)
     }
 
     pub fn decode(bytes: &[u8]) -> Result<Self, ParkingError> {
-        let (head, body) = crate::parking::split_body(bytes)?;
+        let (head, body) = crate::parking::split_body(checksum::verified(bytes)?)?;
         let mut entry: Self = serde_json::from_slice(head)?;
         body.clone_into(&mut entry.event.body);
         entry
             .failed
             .take_if(|failed| failed.error == BEHIND_HANDOVER);
         Ok(entry)
+    }
+
+    /// Returns the placeholder of an entry that cannot be decoded.
+    pub(super) fn damaged(key: &str, position: &str, bytes: &[u8]) -> Self {
+        let salvaged = damaged::salvage::<Self>(bytes);
+        Self {
+            added_at: salvaged
+                .as_ref()
+                .map_or_else(wall_ms, |entry| entry.added_at),
+            route: salvaged
+                .as_ref()
+                .map(|entry| entry.route.clone())
+                .unwrap_or_default(),
+            event: damaged::placeholder(salvaged.map(|entry| entry.event), key, position),
+            moved_from: None,
+            failed: Some(damaged::failure()),
+        }
     }
 }
 

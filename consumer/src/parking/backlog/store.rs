@@ -160,12 +160,13 @@ pub(crate) fn after_position(position: &str) -> String {
     format!("{position}!")
 }
 
-pub(crate) fn placed(position: &str, bytes: &[u8]) -> Result<PlacedEntry, ParkingError> {
-    Ok(PlacedEntry {
+pub(crate) fn placed(key: &str, position: &str, bytes: &[u8]) -> PlacedEntry {
+    PlacedEntry {
         position: position.to_owned(),
         size: bytes.len(),
-        entry: BacklogEntry::decode(bytes)?,
-    })
+        entry: BacklogEntry::decode(bytes)
+            .unwrap_or_else(|_| BacklogEntry::damaged(key, position, bytes)),
+    }
 }
 
 /// Converts the result of one transaction into a result for each of its `count` writes.

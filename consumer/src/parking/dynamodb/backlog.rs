@@ -145,7 +145,7 @@ impl DynamoParking {
             };
             bytes.extend_from_slice(read(&item, "entry", as_bytes)?);
         }
-        placed(position, &bytes).map(Some)
+        Ok(Some(placed(&id.key, position, &bytes)))
     }
 
     /// Applies the writes of one shard. Returns their results with their indexes.

@@ -8,7 +8,9 @@ use aws_sdk_dynamodb::types::AttributeValue;
 use serde::{Deserialize, Serialize};
 
 use crate::event::Event;
-use crate::parking::{FailureRecord, Key, KeyState, ParkedEvent, ParkingError, split_body};
+use crate::parking::{
+    FailureRecord, Key, KeyState, ParkedEvent, ParkingError, checksum, split_body,
+};
 
 pub(super) type Item = HashMap<String, AttributeValue>;
 
@@ -66,14 +68,11 @@ pub(super) fn packed(event: &Event) -> Result<Vec<u8>, ParkingError> {
         body: String::new(),
         ..event.clone()
     };
-    let mut packed = serde_json::to_vec(&head)?;
-    packed.push(b'\n');
-    packed.extend_from_slice(event.body.as_bytes());
-    Ok(packed)
+    checksum::encode(&head, Some(&event.body)).map(String::into_bytes)
 }
 
 pub(super) fn unpacked(packed: &[u8]) -> Result<Event, ParkingError> {
-    let (head, body) = split_body(packed)?;
+    let (head, body) = split_body(checksum::verified(packed)?)?;
     Ok(Event {
         body: body.to_owned(),
         ..serde_json::from_slice(head)?

@@ -18,6 +18,7 @@ use crate::parking::backlog::store::{
     BacklogStore, BacklogWrite, KeyLookup, StoreOverview, placed, result_per_write,
 };
 use crate::parking::command::Change;
+use crate::parking::damaged::parked_or_placeholder;
 use crate::parking::{Key, ParkedEvent, ParkingError};
 
 /// Opens a table. It is missing if a command reads a file that only an earlier release has written.
@@ -125,7 +126,7 @@ impl BacklogStore for FileParking {
             let rows = table.range((&*key, &*destination, &*from)..(&*key, &*next, ""))?;
             let entries = rows.take(limit).map(|row| {
                 let (at, bytes) = row?;
-                placed(at.value().2, bytes.value())
+                Ok(placed(&key, at.value().2, bytes.value()))
             });
             entries.collect()
         })
@@ -270,7 +271,11 @@ impl BacklogStore for FileParking {
             let (events, next_group) = (transaction.open_table(EVENTS)?, format!("{group}\0"));
             let range = (Excluded((&*group, &*after)), Excluded((&*next_group, "")));
             let page = events.range(range)?.take(limit);
-            page.map(|entry| json(entry?.1.value())).collect()
+            page.map(|row| {
+                let (at, bytes) = row?;
+                Ok(parked_or_placeholder(&group, at.value().1, bytes.value()))
+            })
+            .collect()
         })
         .await
     }

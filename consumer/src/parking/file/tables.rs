@@ -8,7 +8,8 @@ use serde::de::DeserializeOwned;
 
 use crate::event::Event;
 use crate::parking::command::Change;
-use crate::parking::{FINISHED, Key, KeyState, NEXT_PLACE, ParkedEvent, ParkingError};
+use crate::parking::damaged::parked_or_placeholder;
+use crate::parking::{FINISHED, Key, KeyState, NEXT_PLACE, ParkedEvent, ParkingError, checksum};
 
 /// Parked events as JSON, indexed by ordering key and sequence number.
 pub const EVENTS: TableDefinition<'_, (&str, &str), &[u8]> = TableDefinition::new("events");
@@ -54,7 +55,7 @@ impl<'a> Tables<'a> {
 
     fn event(&self, group: &str, sequence: &str) -> Result<Option<ParkedEvent>, ParkingError> {
         let found = self.events.get((group, sequence))?;
-        found.map(|event| json(event.value())).transpose()
+        Ok(found.map(|event| parked_or_placeholder(group, sequence, event.value())))
     }
 
     fn done(&self, known_by: &str) -> Result<Vec<String>, ParkingError> {
@@ -64,8 +65,8 @@ impl<'a> Tables<'a> {
 
     fn put(&mut self, parked: &ParkedEvent) -> Result<(), ParkingError> {
         let at = (parked.event.group(), parked.event.sequence.as_str());
-        let record = serde_json::to_vec(parked)?;
-        self.events.insert(at, record.as_slice())?;
+        let record = checksum::encode(parked, None)?;
+        self.events.insert(at, record.as_bytes())?;
         Ok(())
     }
 
@@ -75,7 +76,9 @@ impl<'a> Tables<'a> {
         let mut sequence = event.sequence.clone();
         loop {
             match self.event(event.group(), &sequence)? {
-                Some(other) if other.event.known_by() != event.known_by() => {
+                Some(other)
+                    if other.event.known_by() != event.known_by() || other.event.is_damaged() =>
+                {
                     sequence.push(NEXT_PLACE);
                 }
                 stored => return Ok((sequence, stored)),

@@ -16,6 +16,7 @@ use crate::parking::backlog::store::{
     BacklogStore, BacklogWrite, KeyChange, KeyLookup, StoreOverview, placed, result_per_write,
 };
 use crate::parking::command::Change;
+use crate::parking::damaged::parked_or_placeholder;
 use crate::parking::{Key, KeyState, ParkedEvent, ParkingError};
 use crate::postgres::session::{Parameter, Session};
 use crate::program;
@@ -273,7 +274,7 @@ impl BacklogStore for PostgresParking {
             .read_backlog(page, &[&id.key, &id.destination, &from, &number(limit)])
             .await?;
         rows.iter()
-            .map(|row| placed(row.try_get(0)?, row.try_get(1)?))
+            .map(|row| Ok(placed(&id.key, row.try_get(0)?, row.try_get(1)?)))
             .collect()
     }
 
@@ -391,14 +392,18 @@ impl BacklogStore for PostgresParking {
         limit: usize,
     ) -> Result<Vec<ParkedEvent>, ParkingError> {
         let page = "
-            SELECT record::text, acknowledged FROM {schema}.parked_events WHERE key = $1 AND sequence > $2
+            SELECT record::text, acknowledged, sequence FROM {schema}.parked_events WHERE key = $1 AND sequence > $2
             ORDER BY sequence LIMIT $3";
         let after = after.unwrap_or_default();
         let page = self.read(page, &[&group, &after, &number(limit)]).await?;
         let page = page.into_iter().map(|row| {
             Ok(ParkedEvent {
                 acknowledged: row.try_get(1)?,
-                ..serde_json::from_str(row.try_get(0)?)?
+                ..parked_or_placeholder(
+                    group,
+                    row.try_get(2)?,
+                    row.try_get::<_, &str>(0)?.as_bytes(),
+                )
             })
         });
         page.collect()

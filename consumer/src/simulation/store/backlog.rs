@@ -51,7 +51,7 @@ impl Contents {
         let entries = self.entries.entry(change.id.clone()).or_default();
         let place = || without_tenant(&change.id.destination);
         if let Some((position, bytes)) = &change.add {
-            let added = placed(position, bytes).unwrap();
+            let added = placed(&change.id.key, position, bytes);
             link.observe(Fact::Stored(event_number(added.entry.event.id()), place()));
             entries.insert(position.clone(), added);
         }

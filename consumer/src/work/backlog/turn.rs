@@ -14,6 +14,7 @@ use crate::broker::REST;
 use crate::destination::Deliver;
 use crate::parking::backlog::key::{Release, RemovalReason};
 use crate::parking::backlog::record::{KeyRecord, PlacedEntry};
+use crate::parking::damaged::DAMAGED;
 use crate::parking::unrouted::{NO_ROUTE, unrouted_message};
 use crate::parking::{FailureRecord, Parking, ParkingError};
 use crate::reshape::input::InputCache;
@@ -56,6 +57,14 @@ impl<D: Deliver, P: Parking> EntryTurn<'_, D, P> {
         let work = &worker.work;
         let name = &*record.id.destination;
         let event = &entry.entry.event;
+        if event.is_damaged() {
+            let result = if work.discards_damaged(&record.route.tenant) {
+                EntryResult::Removed(RemovalReason::TenantDeleted)
+            } else {
+                self.parked(unattempted(DAMAGED.into()))
+            };
+            return self.leased(result).await;
+        }
         let message = event.whole();
         if record.failure_at(&entry.position).is_none() {
             work.telemetry.history.event(event);
