@@ -5,6 +5,7 @@ pub(crate) mod backlog;
 pub(crate) mod backlog_tables;
 pub(crate) mod database;
 mod read_queue;
+mod space;
 pub(crate) mod tables;
 #[cfg(test)]
 mod testing;

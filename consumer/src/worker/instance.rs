@@ -125,6 +125,8 @@ impl<D: Deliver> WorkerInstance<D> {
             .collect();
         let mut background = JoinSet::new();
         background.spawn(Arc::clone(&engine).prune(others.clone()));
+        let store = self.work.parking.backlog_store();
+        background.spawn(async move { store.reclaim_space().await });
         if let Some(large) = &self.work.large {
             background.spawn(Arc::clone(&large.kept).clean_up());
             background.spawn(

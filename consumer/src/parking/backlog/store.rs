@@ -90,6 +90,9 @@ pub(crate) trait BacklogStore: Send + Sync + 'static {
         Duration::from_millis(500)
     }
 
+    /// Returns unused space to the file system until it is dropped. A database server does that by itself.
+    async fn reclaim_space(&self) {}
+
     async fn lookup(&self, key: &str, effect: &str) -> Result<KeyLookup, ParkingError>;
 
     /// Returns a key's records, in the order of their destinations.

@@ -89,6 +89,10 @@ impl BacklogStore for FileParking {
         false
     }
 
+    async fn reclaim_space(&self) {
+        super::space::reclaim(self).await;
+    }
+
     async fn lookup(&self, key: &str, effect: &str) -> Result<KeyLookup, ParkingError> {
         // Every event needs this lookup, which is cheaper than switching to a blocking thread.
         if let Some(found) = self

@@ -215,6 +215,25 @@ impl ParkingFile {
         })
     }
 
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// Shortens the file as far as possible, while other calls wait. Returns false if a snapshot prevents that.
+    pub fn compact(&self) -> Result<bool, ParkingError> {
+        let mut opening = self.opening.write().unwrap_or_else(PoisonError::into_inner);
+        let DatabaseHandle::Writable(database) = &mut opening.handle else {
+            return Ok(false);
+        };
+        match database.compact() {
+            Err(redb::CompactionError::Storage(error)) => {
+                opening.failure.get_or_init(|| error.to_string());
+                Err(error.into())
+            }
+            result => Ok(result.is_ok()),
+        }
+    }
+
     fn call<T>(
         &self,
         call: impl FnOnce(&OpenFile) -> Result<T, ParkingError>,

@@ -82,3 +82,37 @@ async fn nothing_is_parked_in_a_file_that_has_lost_its_name() {
     std::fs::rename(away, here).unwrap();
     assert!(parking.follow(&next, NOON).await.unwrap());
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_file_shrinks_after_a_drain_and_a_backup_and_keeps_the_other_events() {
+    use std::time::Duration;
+
+    let (directory, parking) = file();
+    let mut sequences = Vec::new();
+    for number in 0..30 {
+        let mut event = sample("a", &format!("a{number}"), number);
+        event.body = "x".repeat(200_000);
+        sequences.push(event.sequence.clone());
+        parking.park(&failed(event), NOON).await.unwrap();
+    }
+    let backup = parking.snapshot().unwrap();
+    for sequence in &sequences[..29] {
+        parking.finish("a", sequence).await.unwrap();
+    }
+    let store = parking.backlog().unwrap().0;
+    tokio::spawn(async move { store.reclaim_space().await });
+    let size = || {
+        directory
+            .path()
+            .join("parking.redb")
+            .metadata()
+            .unwrap()
+            .len()
+    };
+    tokio::time::sleep(Duration::from_secs(9)).await;
+    assert!(size() > 6_000_000);
+    drop(backup);
+    tokio::time::sleep(Duration::from_secs(9)).await;
+    assert!(size() < 2_000_000, "{}", size());
+    assert_eq!(ids(&parking, "a").await, ["a29"]);
+}
