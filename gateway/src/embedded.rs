@@ -20,6 +20,7 @@ mod format1;
 mod index;
 mod lock;
 mod migration;
+pub(crate) mod pointers;
 mod processing;
 mod progress;
 mod record;

@@ -23,6 +23,7 @@ mod admission;
 mod atomic;
 mod authenticate;
 mod detached;
+mod disk;
 mod dry_run;
 mod flood;
 mod history;
@@ -37,6 +38,7 @@ mod spill;
 mod timing;
 mod two_step;
 mod unstable_ids;
+mod uploads;
 
 use std::num::NonZeroU32;
 use std::sync::Arc;
@@ -110,6 +112,7 @@ pub struct Gateway<B> {
     /// The store for large bodies and the spill, if there is one.
     pub payloads: Option<Arc<PayloadStore>>,
     spill: SpillIndex,
+    pub(crate) uploads: uploads::RecentUploads,
     /// A body may need both kinds of copy, so one budget for both could deadlock.
     base64_copies: CopyBudget,
     spill_copies: CopyBudget,
@@ -224,6 +227,7 @@ impl<B: Backend> Gateway<B> {
             history,
             payloads: None,
             spill: SpillIndex::default(),
+            uploads: uploads::RecentUploads::default(),
             base64_copies: CopyBudget::default(),
             spill_copies: CopyBudget::default(),
             recent: RecentBodies::default(),

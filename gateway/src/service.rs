@@ -21,6 +21,7 @@ mod rejecting;
 mod reload;
 mod serving;
 mod start;
+mod unused_bodies;
 mod worker;
 
 use std::fmt::Display;

@@ -80,10 +80,11 @@ impl<D, P> Processor<D, P> {
             .unwrap_or(u32::MAX)
             .min(large.max_bytes);
         let memory = large.memory.acquire_many(bytes).await.ok();
-        let message = Box::pin(large.store.resolve(message)).await?;
-        self.telemetry.add_bytes(1, message.body.len());
+        let resolved = Box::pin(large.store.resolve(message)).await?;
+        Box::pin(large.store.mark_fetched(message)).await;
+        self.telemetry.add_bytes(1, resolved.body.len());
         Ok(Some(FetchedMessage {
-            message,
+            message: resolved,
             telemetry: &self.telemetry,
             _memory: [memory, share],
         }))

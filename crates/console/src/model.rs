@@ -149,6 +149,7 @@ pub(crate) struct Queue {
     pub low_water: u64,
     pub high_water: u64,
     pub pressure: String,
+    pub disk_problem: Option<String>,
     pub spilled_events: Option<u64>,
     pub spilled_seconds: Option<u64>,
 }

@@ -1,9 +1,12 @@
 //! Stores objects as files. A file is written under a temporary name, synced and renamed, and never changes afterwards.
 
+pub(crate) mod bodies;
+
 use std::collections::HashSet;
 use std::fs::{self, File, Metadata};
 use std::io::{self, ErrorKind, Read as _, Write as _};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
 
@@ -41,6 +44,8 @@ pub struct Directory {
     threads: Arc<Semaphore>,
     /// The directories whose own entries this process has synced.
     durable: Arc<Mutex<HashSet<PathBuf>>>,
+    /// The size of the latest object for which the disk had no room, or 0.
+    rejected_size: Arc<AtomicUsize>,
 }
 
 /// Converts the error for a missing file to `None`.
@@ -62,6 +67,7 @@ impl Directory {
             root: root.into(),
             threads: Arc::new(Semaphore::new(MAX_THREADS)),
             durable: Arc::default(),
+            rejected_size: Arc::default(),
         }
     }
 
@@ -106,13 +112,18 @@ impl Directory {
         sync_directory(parent)
     }
 
+    fn has_room(&self, size: usize) -> io::Result<bool> {
+        let space = rustix::fs::statvfs(&*self.root)?;
+        let [free, total] =
+            [space.f_bavail, space.f_blocks].map(|blocks| blocks.saturating_mul(space.f_frsize));
+        Ok(total == 0 || free >= size as u64 + RESERVE.min(total / 10))
+    }
+
     fn write(&self, key: &str, bytes: &[u8]) -> io::Result<()> {
         let directory = self.root.join(TEMPORARY);
         create_private_directory(&directory)?;
-        let space = rustix::fs::statvfs(&directory)?;
-        let [free, total] =
-            [space.f_bavail, space.f_blocks].map(|blocks| blocks.saturating_mul(space.f_frsize));
-        if total > 0 && free < bytes.len() as u64 + RESERVE.min(total / 10) {
+        if !self.has_room(bytes.len())? {
+            self.rejected_size.store(bytes.len(), Relaxed);
             return Err(io::Error::new(
                 ErrorKind::StorageFull,
                 "the disk is almost full",
@@ -259,6 +270,16 @@ impl Objects for Directory {
             if_exists(fs::remove_file(this.root.join(key))).map(drop)
         })
         .await
+    }
+
+    async fn mark_fetched(&self, key: &str) {
+        // Without the mark, the body stays until it expires.
+        let _ = self.blocking(key, Self::set_fetched).await;
+    }
+
+    fn is_full(&self) -> bool {
+        let size = self.rejected_size.load(Relaxed);
+        size > 0 && self.has_room(size).is_ok_and(|has_room| !has_room)
     }
 
     async fn list(

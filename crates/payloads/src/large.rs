@@ -119,15 +119,26 @@ impl PayloadStore {
             .strip_prefix(&format!("{bucket}/{key}"))
             .ok_or(PayloadError::Outside)?;
         let sha256 = name.rsplit('/').next().unwrap_or_default().to_owned();
-        self.verified(
-            format!("{LARGE}{name}"),
-            &ObjectDigest {
-                size: MAX_OBJECT,
-                sha256,
-                body_size: 0,
-            },
-        )
-        .await
+        let key = format!("{LARGE}{name}");
+        let body = self
+            .verified(
+                key.clone(),
+                &ObjectDigest {
+                    size: MAX_OBJECT,
+                    sha256,
+                    body_size: 0,
+                },
+            )
+            .await?;
+        self.mark_key_fetched(&key).await;
+        Ok(body)
+    }
+
+    /// Records that a consumer has got the body of a pointer message, which may then be removed with its message.
+    pub async fn mark_fetched(&self, message: &Message) {
+        if let Some(object) = message.object() {
+            self.mark_key_fetched(&key_of(message, &object)).await;
+        }
     }
 
     /// Copies the object of a pointer message to the new `name` below [`KEPT`]. Returns false if there is nothing to copy.
@@ -139,7 +150,11 @@ impl PayloadStore {
         {
             match self.copy(&key, &format!("{KEPT}{name}")).await {
                 Ok(false) | Err(PayloadError::Outside) => {}
-                result => return result,
+                Ok(true) => {
+                    self.mark_fetched(message).await;
+                    return Ok(true);
+                }
+                error => return error,
             }
         }
         Ok(false)

@@ -2,7 +2,7 @@
 //!
 //! | Area | Contents | Removed |
 //! |---|---|---|
-//! | [`LARGE`] | The bodies of pointer messages | By age, after the queue's retention |
+//! | [`LARGE`] | The bodies of pointer messages | With their messages in the embedded queue, or else after the queue's retention |
 //! | [`KEPT`] | A copy of such a body for each backlog entry or parked event | With that record |
 //! | [`SPILL`] | Events that have been accepted but not queued yet | Once they are queued |
 //!
@@ -27,6 +27,7 @@ mod store;
 mod tests;
 
 pub use directory::Directory;
+pub use directory::bodies::BodyFile;
 pub use error::PayloadError;
 pub use large::{KEPT_ATTRIBUTE, sha256_hex};
 pub use location::PayloadLocation;

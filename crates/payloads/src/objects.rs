@@ -48,6 +48,14 @@ pub trait Objects: Send + Sync {
     /// Deletes an object if it exists. It may return after a power failure.
     async fn delete(&self, key: &str) -> io::Result<()>;
 
+    /// Records that a consumer has got a large body, if this store removes such bodies early.
+    async fn mark_fetched(&self, _key: &str) {}
+
+    /// Returns whether the latest write that was rejected for lack of space would still be rejected.
+    fn is_full(&self) -> bool {
+        false
+    }
+
     /// Returns some of the objects below `prefix`, which ends with a slash, and a token for the rest if there are more.
     async fn list(
         &self,

@@ -143,6 +143,17 @@ impl PayloadStore {
         .await
     }
 
+    /// See [`Objects::is_full`].
+    pub fn is_full(&self) -> bool {
+        self.objects.is_full()
+    }
+
+    pub(crate) async fn mark_key_fetched(&self, key: &str) {
+        if is_valid_key(key) {
+            let _ = timeout(TIMEOUT, self.objects.mark_fetched(key)).await;
+        }
+    }
+
     /// Deletes an object if it exists.
     pub async fn delete(&self, key: &str) -> Result<(), PayloadError> {
         self.run("delete", TIMEOUT, self.objects.delete(valid(key)?))

@@ -63,6 +63,8 @@ fn back_up(
             .directory()
             .filter(|directory| directory.exists())
     });
+    // On a file system without locks, no body is removed early.
+    let _retained = payloads.and_then(|directory| Directory::new(directory).retain_bodies().ok());
     // Objects are copied both before and after the other stores, because spilled events move to the queue meanwhile.
     let target = payloads
         .map(|_| BackupTarget::create(directory))

@@ -127,6 +127,7 @@ impl<B: Backend> AdminHandler<B> {
             self.readiness.control_troubles(),
         ];
         let troubles = troubles.iter().flat_map(|of| &of.all).cloned();
+        let troubles = troubles.chain(self.gateway.disk_problem().map(String::from));
         let troubles = troubles.chain(is_cut_off.then(|| "the queue is not responding".into()));
         (self.readiness.get() && !is_cut_off, troubles.collect())
     }

@@ -119,15 +119,11 @@ impl<B: Backend> Gateway<B> {
 
     /// Writes an event's object, if it needs one. Writing it again restarts its lifetime.
     pub(super) async fn upload(&self, work: &PendingEvent) -> Result<(), Outcome> {
-        if let (
-            Some(store),
-            Some(PreparedMessage {
-                message,
-                object: Some(object),
-            }),
-        ) = (&self.payloads, work.prepared.as_deref())
+        if let Some((store, prepared)) = self.payloads.as_ref().zip(work.prepared.as_ref())
+            && let Some(object) = &prepared.object
         {
-            Box::pin(store.put_large(message, object))
+            self.uploads.begin(prepared);
+            Box::pin(store.put_large(&prepared.message, object))
                 .await
                 .map_err(|_| Outcome::Unavailable)?;
             failpoint::here(failpoint::AFTER_UPLOAD);

@@ -8,6 +8,7 @@ use hookgate_payloads::{Directory, SPILL};
 use tokio::task::{JoinSet, spawn_blocking};
 
 use super::backends::Backends;
+use super::unused_bodies::BodyCollector;
 use crate::config::problem::KeyPath;
 use crate::config::{Problem, Role, Settings};
 use crate::inspect::Retention;
@@ -22,8 +23,10 @@ const MARGIN: Duration = Duration::from_hours(24);
 const CLEAN_UP: Duration = Duration::from_hours(1);
 
 /// Reads the spill, and starts draining it and cleaning up. The tasks run until the result is dropped.
-pub(super) async fn start(gateway: &Arc<Gateway<Backends>>) -> JoinSet<()> {
+pub(super) async fn start(gateway: &Arc<Gateway<Backends>>, settings: &Settings) -> JoinSet<()> {
+    let collector = BodyCollector::new(gateway, settings.consumers.is_some());
     let mut tasks: JoinSet<()> = Arc::clone(gateway).open_spill().await.into_iter().collect();
+    tasks.extend(collector.map(BodyCollector::run));
     if let Some(directory) = gateway
         .payloads
         .as_ref()

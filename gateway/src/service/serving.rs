@@ -186,7 +186,7 @@ impl Service {
             Arc::clone(&readiness),
         );
         monitor.take(&self.look);
-        let payload_tasks = payloads::start(&self.gateway).await;
+        let payload_tasks = payloads::start(&self.gateway, &settings).await;
         let telemetry = || Arc::clone(&self.gateway.telemetry);
         let (stop_ingress, ingress_stopped) = watch::channel(());
         let (stop_admin, admin_stopped) = watch::channel(());

@@ -185,6 +185,7 @@ fn attention(
 
 fn queue_card(queue: &Queue) -> Markup {
     let (state, meaning) = match queue.pressure.as_str() {
+        _ if queue.disk_problem.is_some() => ("full", "Events get 503 for lack of disk space."),
         "open" => ("accepting", "Backpressure is off."),
         "shared" => (
             "limited",
@@ -275,6 +276,7 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
             @if let Some(tenant) = tenant.filter(|tenant| tenant.state != "active") {
                 (notice("warn", &format!("this tenant is {}", tenant.state), Some("its events are not delivered")))
             }
+            @if let Some(problem) = queue.as_ref().and_then(|queue| queue.disk_problem.as_ref()) { (notice("bad", problem, None)) }
             @for problem in health.as_ref().err().into_iter().chain(keys.as_ref().err()) { (problem) }
             (advice)
             (attention(&visit, &health, &backlogs, &keys))

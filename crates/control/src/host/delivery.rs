@@ -73,6 +73,8 @@ pub struct QueueStatus {
     pub high_water: u64,
     /// `open`, `shared` or `full`. This also reflects the gateway's own load.
     pub pressure: &'static str,
+    /// Set while this gateway rejects events because a disk is full.
+    pub disk_problem: Option<&'static str>,
     /// The number of events that wait in the spill. Missing without a payload store.
     pub spilled_events: Option<u64>,
     /// How long the oldest of them has waited.

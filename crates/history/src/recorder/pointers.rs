@@ -41,6 +41,15 @@ impl Recorder {
             });
     }
 
+    /// Returns the digests of the bodies that have yet to be copied.
+    pub fn pending_bodies(&self) -> Vec<String> {
+        let pointers = self.0.pointers.borrow();
+        pointers
+            .iter()
+            .filter_map(|(_, message)| Some(message.object()?.sha256))
+            .collect()
+    }
+
     /// Starts collecting pointer messages. Returns false if that has been done before.
     pub(crate) fn collect_pointers(&self) -> bool {
         self.0.copies_bodies.set(()).is_ok()

@@ -1,11 +1,13 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use hookgate_message::attribute;
 use hookgate_process::clock::{Deadline, ManualClock, SharedClock};
 use tokio_util::sync::CancellationToken;
 
 use super::*;
 use crate::delivery::Message;
+use crate::embedded::pointers::PointerScan;
 use crate::queue::EventQueue;
 use crate::queue::consume::MoveStatus;
 use crate::testing::NOON;
@@ -445,4 +447,35 @@ async fn a_visibility_timeout_keeps_its_length_when_the_clock_is_set_back() {
         }
         assert_eq!(keys(&receive(&embedded, QueueId::Events).await), ["a1"]);
     }
+}
+
+#[tokio::test]
+async fn a_large_body_is_in_use_until_its_dead_letter_is_deleted() {
+    let directory = tempfile::tempdir().unwrap();
+    let clock = ManualClock::at(NOON);
+    let embedded = open(directory.path(), &clock);
+    let context = r#"{"v":2,"object":{"size":9,"sha256":"digest","body_size":9}}"#;
+    let pointer = Message {
+        deduplication_id: "a1".into(),
+        group_id: "a".into(),
+        attributes: vec![
+            (attribute::HOOKGATE.into(), context.into()),
+            (attribute::PAYLOAD_SIZE.into(), "9".into()),
+        ],
+        body: "pointer".into(),
+    };
+    let lease = Deadline::start(&embedded.clock, Duration::from_secs(30));
+    embedded.send(&pointer, &lease).await.unwrap();
+    let mut scan = PointerScan::default();
+    for _ in 0..3 {
+        receive(&embedded, QueueId::Events).await;
+        assert_eq!(
+            scan.update(&embedded).unwrap(),
+            Some(["digest".into()].into())
+        );
+        clock.advance(Duration::from_secs(31));
+    }
+    let letter = receive(&embedded, QueueId::Dead).await.remove(0);
+    delete(&embedded, &letter).await.unwrap();
+    assert_eq!(scan.update(&embedded).unwrap(), Some([].into()));
 }

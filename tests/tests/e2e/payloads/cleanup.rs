@@ -1,4 +1,4 @@
-//! Expired and orphaned objects are removed at start, and no others.
+//! Expired and orphaned objects are removed, and no others.
 
 use std::path::Path;
 use std::time::Duration;
@@ -68,4 +68,34 @@ async fn only_old_unreferenced_copies_of_the_workers_own_store_are_removed() {
     for path in [&referenced, &recent, &foreign] {
         assert!(path.exists(), "{}", path.display());
     }
+}
+
+#[tokio::test]
+async fn a_large_body_stays_until_its_message_is_gone() {
+    let site = Site::new(&[DIRECTORY, SMALL_QUEUE]).await;
+    let gateway = site.serve().await;
+    accept(&gateway, &large_event("a1")).await;
+    let orphan = site.objects("large")[0].with_file_name("0".repeat(64));
+    create(&orphan);
+    until("the orphan is removed", async || !orphan.exists()).await;
+    let _gateway = site
+        .restart(gateway, &[DIRECTORY, SMALL_QUEUE, DELIVER])
+        .await;
+    site.receives(&large_event("a1"), 1).await;
+    site.holds("large", 0).await;
+}
+
+#[tokio::test]
+async fn with_other_consumers_only_a_fetched_body_is_removed_early() {
+    let site = Site::new(&[DIRECTORY, SMALL_QUEUE, LISTEN, DELIVER]).await;
+    let unfetched = site
+        .path()
+        .join("payloads/large/acme/events")
+        .join("0".repeat(64));
+    create(&unfetched);
+    let gateway = site.serve().await;
+    accept(&gateway, &large_event("a1")).await;
+    site.receives(&large_event("a1"), 1).await;
+    site.holds("large", 1).await;
+    assert!(unfetched.exists());
 }

@@ -12,6 +12,7 @@ async fn a_kill_during_an_upload_leaves_no_claim_and_no_partial_object() {
         let doomed = site.serve_with(&format!("{place}=2*off->return")).await;
         let (mut ids, unanswered) = send_until_killed(doomed, 'a', large_event).await;
         site.configure(&[DIRECTORY, SMALL_QUEUE, DELIVER]);
+        let _retained = site.retain_large_objects();
         let gateway = site.serve().await;
         accept(&gateway, &large_event(&unanswered)).await;
         ids.push(unanswered);

@@ -23,6 +23,7 @@ sys.stdout.buffer.write(message["Body"].encode())
 async fn a_25_mb_delivery_arrives_unchanged_on_the_embedded_backends() {
     let site = Site::new(&[DIRECTORY, DELIVER]).await;
     let (gateway, request) = (site.serve().await, github("a1", GITHUB_MAXIMUM));
+    let _retained = site.retain_large_objects();
     accept(&gateway, &request).await;
     site.receives(&request, 1).await;
     shows(&gateway, "hookgate_large_events_total", 1).await;

@@ -186,6 +186,13 @@ impl Site {
         until_within(PATIENCE, &what, async || self.objects(area).len() == count).await;
     }
 
+    /// Prevents the early removal of the objects in `large/`, as a backup would.
+    pub fn retain_large_objects(&self) -> fs::File {
+        let lock = fs::File::open(self.path().join("payloads")).unwrap();
+        lock.lock_shared().unwrap();
+        lock
+    }
+
     /// Removes the objects in `large/`, as their expiry would.
     pub fn expire_large_objects(&self) {
         let objects = self.objects("large");

@@ -189,6 +189,14 @@ async fn consumers_empty_a_full_disk_and_so_make_room() {
             gateway.metric("hookgate_disk_full").await.ok() == Some(1)
         })
         .await;
+        let (_, body) = hookgate::http::client::get(gateway.admin, "/status")
+            .await
+            .unwrap();
+        let status_page = String::from_utf8_lossy(&body);
+        assert!(
+            status_page.contains("the queue's disk is full"),
+            "{status_page}"
+        );
         if let Room::Mount(data) = &room {
             // Another program fills all the space that the `RESERVE` file does not occupy.
             let reserve = || {

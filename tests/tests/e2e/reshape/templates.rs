@@ -50,7 +50,10 @@ async fn large_form_and_gzip_bodies_are_filtered_and_rendered() {
         assert_contains(&request.header("content-type"), "application/json");
         assert_eq!(request.header("content-encoding"), "");
     }
-    assert_eq!(site.objects("large").len(), 2);
+    assert_eq!(
+        gateway.metric("hookgate_large_events_total").await.unwrap(),
+        2
+    );
 }
 
 #[tokio::test]

@@ -182,6 +182,7 @@ impl DeliveryHost for TenantHost {
             low_water: gateway.pressure.limits().low_water,
             high_water: gateway.pressure.limits().high_water,
             pressure: gateway.pressure.level().name(),
+            disk_problem: gateway.disk_problem(),
             spilled_events: gateway.spill_status().map(|spill| spill.events),
             spilled_seconds: gateway.spill_status().map(|spill| spill.oldest_seconds),
         });
