@@ -78,6 +78,9 @@ impl WorkerPlan {
             true => prune::retentions(&clients).await.ok(),
             false => None,
         };
+        if parking.is_empty() {
+            problems.extend(Box::pin(self.check_recorded_queues(queues)).await);
+        }
         problems.extend(parking);
         problems.extend(self.check_payloads().await);
         problems.extend(self.check_destinations(retentions).await);
@@ -102,6 +105,13 @@ impl WorkerPlan {
         problems.extend(self.check_payloads().await);
         problems.extend(self.check_destinations(Some(retentions)).await);
         problems
+    }
+
+    async fn check_recorded_queues(&self, queues: &RemoteQueues) -> Option<Problem> {
+        let read = async |store: AnyParking| store.identity().await;
+        let found = AnyParking::inspect(&self.parking, self.aws_proxy.clone(), read).await;
+        let what = found.ok()?.ok()?.changed_queue(&queues.urls())?;
+        Some(Problem::warning(KeyPath::new(&["parking"]), what))
     }
 
     async fn check_payloads(&self) -> Option<Problem> {

@@ -23,7 +23,9 @@ pub use crate::config::history::check_history;
 pub use crate::config::sections::{ApiUse, ParsedSections, WorkerSections};
 pub use crate::config::tenant::TenantPlan;
 pub use crate::item::ItemPosition;
+pub use crate::local_stores::LocalStores;
 pub use crate::parking::command::report::{DetailedReport, SkippedPart};
+pub use crate::parking::identity::ParkingIdentity;
 pub use crate::pending_reload::PendingReload;
 pub use crate::program::set_program_name;
 pub use crate::routing::tenant::TenantMode;
@@ -56,6 +58,7 @@ pub mod parking_file {
         BACKLOG_SETTINGS, BACKLOG_TOTALS,
     };
     pub use crate::parking::file::database::FILE;
+    pub use crate::parking::file::marker::{MARKER, accept_loss, is_absent, is_lost};
     pub use crate::parking::file::tables::{AUDIT, EVENTS, KEYS, PROGRESS};
     pub use crate::worker::instance::ADMIN_FILE;
 }

@@ -79,6 +79,7 @@ mod history;
 pub mod hosted;
 mod item;
 mod limits;
+mod local_stores;
 mod notify;
 pub mod outcome;
 pub mod parking;

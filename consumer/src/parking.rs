@@ -21,6 +21,7 @@ pub(crate) mod damaged;
 pub mod dynamodb;
 mod error;
 pub mod file;
+pub(crate) mod identity;
 pub(crate) mod items;
 pub(crate) mod kept;
 pub mod postgres;

@@ -8,7 +8,8 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use hookgate_history::HistorySettings;
+use hookgate_config::problem::Problem;
+use hookgate_history::{HistorySettings, Location};
 use hookgate_net::proxy::Proxy;
 use hookgate_payloads::PayloadLocation;
 use hookgate_process::admin::AdminAccess;
@@ -21,6 +22,7 @@ use crate::backoff::Backoff;
 use crate::broker::sqs::QueueSettings;
 use crate::destination::{Deliver, Destinations};
 use crate::engine::Limits;
+use crate::local_stores::LocalStores;
 use crate::route::{Route, RouteIndex};
 use crate::routing::{Declaration, Routing};
 use instance::WorkerInstance;
@@ -118,7 +120,33 @@ impl<D: Deliver> Worker<D> {
     }
 }
 
+fn is_on_this_machine(url: &str) -> bool {
+    let url = url.parse::<http::Uri>();
+    url.is_ok_and(|url| matches!(url.host(), Some("localhost" | "127.0.0.1" | "[::1]")))
+}
+
 impl<D: Deliver> StandaloneWorker<D> {
+    /// Warns of local stores beside a shared queue. A queue with an access key is the embedded one, whose gateway may
+    /// use the same directories.
+    pub fn unshared_stores(&self) -> Vec<Problem> {
+        if self.queues.key.is_some() && is_on_this_machine(&self.queues.events.url) {
+            return Vec::new();
+        }
+        LocalStores {
+            parking: self.plan.parking.directory().is_some(),
+            history: self
+                .history
+                .as_ref()
+                .is_some_and(|history| matches!(history.location, Location::Directory(_))),
+            payloads: self
+                .plan
+                .payloads
+                .as_ref()
+                .is_some_and(|store| store.directory().is_some()),
+        }
+        .warnings()
+    }
+
     /// Like [`Worker::run`]. `reload` returns a task that runs for as long as the worker does.
     pub async fn run<F: Future<Output = ()> + Send + 'static>(
         self,
@@ -126,6 +154,9 @@ impl<D: Deliver> StandaloneWorker<D> {
         listens: impl FnOnce(SocketAddr),
         reload: impl FnOnce(Arc<WorkerInstance<D>>) -> F,
     ) -> Result<(), StartError> {
+        for problem in self.unshared_stores() {
+            tracing::warn!("{problem}");
+        }
         let worker = Arc::new(WorkerInstance::open(self.plan, stop, None).await?);
         worker.history().configure(self.history);
         let mut tasks = JoinSet::new();

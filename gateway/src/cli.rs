@@ -31,6 +31,7 @@ mod send;
 mod serve;
 mod source;
 mod status;
+mod stores;
 mod table;
 mod worker;
 
@@ -85,6 +86,9 @@ pub enum Command {
     /// Copy the embedded queue, claims, parked events and history to a directory, whether or not the gateway is running
     #[command(after_help = help::BACKUP)]
     Backup(backup::BackupCommand),
+    /// Continue after the loss of a store
+    #[command(subcommand, after_help = stores::HELP, mut_subcommands(|command| command.after_help(stores::HELP)))]
+    Stores(stores::StoresCommand),
     /// Inspect the queue of a running gateway through its admin listener
     #[command(subcommand, after_help = help::EVENTS)]
     Events(events::EventsCommand),
@@ -180,6 +184,7 @@ pub fn run(command: Command, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
         Command::Status(command) => status::run(&command, out, err),
         Command::Backup(command) => backup::run(&command, out, err),
         Command::Serve(command) => serve::run(&command, out, err),
+        Command::Stores(command) => stores::run(&command, out, err),
         Command::Parked(command) => worker::parked(&command, out, err),
         Command::Destinations(command) => worker::destinations(&command, out, err),
         Command::Tenants(command) => command.run(out, err),

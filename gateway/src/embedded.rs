@@ -17,8 +17,10 @@ mod consume;
 mod error;
 mod file;
 mod format1;
+pub(crate) mod identity;
 mod index;
 mod lock;
+pub(crate) mod loss;
 mod migration;
 pub(crate) mod pointers;
 mod processing;
@@ -99,6 +101,8 @@ enum WriteOperation {
     Forget(String, ReopenRequest),
     /// Enqueues a message, unless the lease has expired.
     Send(Message, Deadline),
+    /// Makes the sequence numbers of new messages higher than this one.
+    ContinueAfter(u64),
     /// Reopens the database if it was closed after an error.
     Open,
     /// Performs an operation for a consumer.
@@ -115,7 +119,12 @@ impl WriteOperation {
         match self {
             Self::Accept(accept) => accept.message.body.len() as u64 + OVERHEAD,
             Self::Send(message, _) => message.body.len() as u64 + OVERHEAD,
-            Self::Settle(_) | Self::Forget(..) | Self::Open | Self::Consume(_) | Self::Tidy => 0,
+            Self::Settle(_)
+            | Self::Forget(..)
+            | Self::ContinueAfter(_)
+            | Self::Open
+            | Self::Consume(_)
+            | Self::Tidy => 0,
         }
     }
 }
@@ -199,6 +208,14 @@ impl Embedded {
         let (ask, (result, _)) = (WriteOperation::Tidy, oneshot::channel());
         // If the channel is full, the writer is busy, and then does this by itself.
         let _ = self.writer.try_send(WriteRequest { ask, result });
+    }
+
+    /// Makes the sequence numbers of new messages higher than `sequence`.
+    pub(crate) async fn continue_after(&self, sequence: u64) -> Result<(), StoreError> {
+        if self.database().await?.end().counters.next <= sequence {
+            self.ask(WriteOperation::ContinueAfter(sequence)).await?;
+        }
+        Ok(())
     }
 
     /// Returns the size of the database's files, and the number of failed attempts to free space.

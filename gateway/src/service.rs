@@ -21,6 +21,7 @@ mod rejecting;
 mod reload;
 mod serving;
 mod start;
+pub(crate) mod stores;
 mod unused_bodies;
 mod worker;
 
@@ -40,7 +41,7 @@ use tokio::runtime::Runtime;
 
 use crate::config::aws_environment::AwsEnvironment;
 use crate::config::s3_cache::LastGoodCopy;
-use crate::config::{LoadedConfig, Problems, Role, Severity};
+use crate::config::{LoadedConfig, Problems, Role, Severity, WorkerParts};
 use crate::pipeline::Gateway;
 use crate::providers::registry::Registry;
 use crate::readiness::Readiness;
@@ -52,6 +53,7 @@ use certificates::Certificates;
 use consumers::ConsumerListenerConfig;
 use reload::Reloader;
 use start::{GatewayParts, ProblemPolicy, StartInputs, StartStage};
+use stores::{StoreGuard, StorePair};
 use worker::WorkerHost;
 
 pub use check::{CheckScope, check, check_role};
@@ -233,11 +235,17 @@ async fn open_backends(
     clock: &SharedClock,
 ) -> Result<(Backends, BackendFindings), ServiceError> {
     let settings = &loaded.settings;
+    if let Some(pair) = StorePair::of(settings, fetched) {
+        pair.expect_queue()
+            .await
+            .map_err(|error| ServiceError::because(&error))?;
+    }
     let opened = Backends::open(&settings.backend, fetched, clock, &settings.timing).await;
     let opened = opened.map_err(|error| ServiceError::because(&error))?;
     let look = opened.look().await;
     // Only a permanent error aborts the start. A temporary error, such as an outage, becomes a warning.
-    let problems = monitor::problems(loaded, &look, |found| !found.passes);
+    let mut problems = monitor::problems(loaded, &look, |found| !found.passes);
+    problems.add_all(stores::damaged_record(settings));
     if problems.has_errors() {
         return Err(ServiceError::Configuration(problems));
     }
@@ -245,9 +253,38 @@ async fn open_backends(
     Ok((opened, look))
 }
 
+/// Opens the worker, if this process has one, and checks that the parking store belongs to the queue. `shared` is the
+/// store of workers in other processes.
+fn open_worker(
+    parts: Option<WorkerParts>,
+    gateway: &Gateway<Backends>,
+    pair: Option<StorePair>,
+    shared: Option<ParkingHandle>,
+    runtime: &Runtime,
+) -> Result<Arc<WorkerHost>, ServiceError> {
+    let embedded = gateway.backend.consumed();
+    let stores = StoreGuard::new(pair, embedded.clone());
+    let worker = WorkerHost::new(
+        embedded,
+        stores,
+        gateway.history.clone(),
+        runtime.handle().clone(),
+    );
+    match parts {
+        Some(parts) => worker.apply(parts).map_err(ServiceError::Failed)?,
+        None => runtime
+            .block_on(worker.stores.start_without_worker(shared))
+            .map_err(|error| ServiceError::because(&error))?,
+    }
+    Ok(Arc::new(worker))
+}
+
 /// Applies the settings of the history, the payload store and backpressure to a new gateway.
 fn configure(gateway: &mut Gateway<Backends>, loaded: &LoadedConfig, fetched: &AwsEnvironment) {
     let settings = &loaded.settings;
+    let mut problems = loaded.problems.none();
+    problems.add_all(stores::prepare_directories(settings));
+    log(&problems);
     history::configure(&gateway.history, loaded, fetched);
     // In the worker role the gateway's queue is in memory, and must not receive the spill.
     let payloads = settings
@@ -298,20 +335,14 @@ impl Service {
             .build();
         let runtime = runtime.map_err(|error| ServiceError::because(&error))?;
         let (backends, look) = runtime.block_on(open_backends(&parts.loaded, &fetched, &clock))?;
-        let consumed = backends.consumed();
         let mut gateway = Gateway::new(backends, clock, telemetry, settings.timing.clone());
-        let worker = Arc::new(WorkerHost::new(
-            consumed,
-            gateway.history.clone(),
-            runtime.handle().clone(),
-        ));
-        if let Some(parts) = parts.worker {
-            worker.apply(parts).map_err(ServiceError::Failed)?;
-        }
-        configure(&mut gateway, &parts.loaded, &fetched);
         let proxy = settings.secrets_at.proxy.clone();
         let remote_parking = parking
             .map(|parking| runtime.block_on(Box::pin(ParkingHandle::open(&parking?, proxy))));
+        let pair = StorePair::of(settings, &fetched);
+        let shared = remote_parking.clone().unwrap_or_default();
+        let worker = open_worker(parts.worker, &gateway, pair, shared, &runtime)?;
+        configure(&mut gateway, &parts.loaded, &fetched);
         gateway.tenants.store(Arc::new(tenants));
         let gateway = Arc::new(gateway);
         let live = Arc::new(ArcSwap::from_pointee(ActiveConfig {

@@ -10,6 +10,7 @@ use super::{CONFIG, CommandError, failed, runtime};
 use crate::check;
 use crate::config::history::check_history;
 use crate::config::{Loaded, Program};
+use crate::parking::file::marker;
 use crate::relay::Relay;
 
 pub(super) fn run(
@@ -42,6 +43,12 @@ fn check_backends(loaded: Loaded<Program>) -> Result<Problems, CommandError> {
         Program::Worker(worker) => {
             let mut found = runtime.block_on(worker.plan.check_remote(&worker.queues, "queue"));
             found.extend(worker.history.as_ref().and_then(check_history));
+            found.extend(worker.unshared_stores());
+            let directory = worker.plan.parking_directory();
+            let lost = directory.and_then(|directory| marker::expect_not_lost(directory).err());
+            found.extend(
+                lost.map(|error| Problem::warning(KeyPath::new(&["parking"]), error.to_string())),
+            );
             found
         }
         Program::Relay(relay) => runtime.block_on(check_relay(relay)),

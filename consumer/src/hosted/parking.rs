@@ -1,5 +1,7 @@
 //! The gateway's access to the parking store: the counts for `max_backlog`, and the operations of the management API.
 
+mod identity;
+
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 

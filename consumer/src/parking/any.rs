@@ -7,7 +7,7 @@ use hookgate_net::proxy::Proxy;
 
 use super::command::{Audit, Change};
 use super::dynamodb::{DynamoParking, TableSettings};
-use super::file::FileParking;
+use super::file::{FileParking, marker};
 use super::postgres::PostgresParking;
 use super::{BacklogHandle, Key, ParkedEvent, Parking, ParkingError};
 use crate::event::Event;
@@ -49,7 +49,9 @@ impl AnyParking {
         aws_proxy: Option<Proxy>,
     ) -> Result<Self, ParkingError> {
         Ok(match settings {
-            ParkingSettings::File(directory) => Self::File(FileParking::open(directory)?),
+            ParkingSettings::File(directory) => {
+                Self::File(marker::open_unless_lost(directory, FileParking::open)?)
+            }
             ParkingSettings::Table(table) => Self::Table(
                 Box::pin(DynamoParking::through(table.clone(), aws_proxy))
                     .await
@@ -59,6 +61,32 @@ impl AnyParking {
                 Self::Database(PostgresParking::new(database.clone()).into())
             }
         })
+    }
+
+    /// Like [`Self::open`], but never creates a file.
+    pub async fn open_for_command(
+        settings: &ParkingSettings,
+        aws_proxy: Option<Proxy>,
+        writes: bool,
+    ) -> Result<Self, ParkingError> {
+        match settings.directory() {
+            Some(directory) => FileParking::open_for_command(directory, writes).map(Self::File),
+            None => Self::open(settings, aws_proxy).await,
+        }
+    }
+
+    /// Opens the store only to `read` it. A worker that starts meanwhile waits for its file instead of failing.
+    pub async fn inspect<T>(
+        settings: &ParkingSettings,
+        aws_proxy: Option<Proxy>,
+        read: impl AsyncFnOnce(Self) -> T,
+    ) -> Result<T, ParkingError> {
+        let _lock = settings
+            .directory()
+            .map(marker::delay_workers)
+            .transpose()?;
+        let store = Self::open_for_command(settings, aws_proxy, false).await?;
+        Ok(read(store).await)
     }
 
     pub fn backlog_store(&self) -> Arc<dyn BacklogStore> {

@@ -17,6 +17,7 @@
 mod backlog;
 mod backlog_items;
 mod calls;
+mod identity;
 mod record;
 
 use std::sync::Arc;

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use crate::outcome::Failure;
+use crate::program;
 
 /// The error returned when an operation on the parking store fails.
 #[derive(Debug, thiserror::Error)]
@@ -13,8 +14,8 @@ pub enum ParkingError {
         _0.display()
     )]
     InUse(PathBuf),
-    /// The directory cannot be created, or the file is not writable.
-    #[error("cannot use {}: {reason}\nhint: check `parking.path`, and that this user may write there", path.display())]
+    /// The directory cannot be created, or the file is lost or not writable.
+    #[error("cannot use {}: {reason}\nhint: {}", path.display(), path_hint(reason))]
     Unusable {
         /// The path of the directory or the file.
         path: PathBuf,
@@ -71,7 +72,34 @@ fn table_hint(reason: &str) -> &'static str {
     }
 }
 
+/// The reason in a [`ParkingError::Unusable`] for a lost file.
+const LOST: &str = "the parking store is missing or empty, although it was used before";
+
+fn path_hint(reason: &std::io::Error) -> &'static str {
+    if reason.to_string() != LOST {
+        "check `parking.path`, and that this user may write there"
+    } else if program::name() == "hookgate" {
+        "restore a backup with `hookgate restore DIR`, or give up its events with `hookgate stores accept-loss parking`"
+    } else {
+        "restore the file from a backup, or give up its events by emptying its directory"
+    }
+}
+
 impl ParkingError {
+    pub(crate) fn lost(path: PathBuf) -> Self {
+        let reason = std::io::Error::new(std::io::ErrorKind::NotFound, LOST);
+        Self::Unusable { path, reason }
+    }
+
+    /// Returns whether the server has responded that the table or schema does not exist.
+    pub(crate) fn is_missing_store(&self) -> bool {
+        match self {
+            Self::Table { reason, .. } => reason.starts_with("ResourceNotFoundException"),
+            Self::Postgres(failure) => failure.to_string().contains(" is at version 0,"),
+            _ => false,
+        }
+    }
+
     pub(crate) fn damaged(reason: impl std::fmt::Display) -> Self {
         Self::Record(serde::de::Error::custom(reason))
     }

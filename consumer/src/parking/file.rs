@@ -4,6 +4,8 @@
 pub(crate) mod backlog;
 pub(crate) mod backlog_tables;
 pub(crate) mod database;
+mod identity;
+pub(crate) mod marker;
 mod read_queue;
 mod space;
 pub(crate) mod tables;
@@ -65,6 +67,7 @@ impl FileParking {
     /// Opens the database for a command. Never creates the file, because the worker could not write to a file created
     /// by root. Opening read-only is fast for any file size, unless the worker was killed.
     pub(crate) fn open_for_command(directory: &Path, writes: bool) -> Result<Self, ParkingError> {
+        marker::expect_not_lost(directory)?;
         if let Some(empty) = ParkingFile::in_place_of_missing(directory)? {
             return Self::with_tables(empty);
         }

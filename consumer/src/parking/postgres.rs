@@ -4,6 +4,7 @@
 //! removed.
 
 mod backlog;
+mod identity;
 mod lookup;
 
 use std::sync::Arc;

@@ -147,6 +147,13 @@ impl<D: Deliver> WorkerInstance<D> {
     /// Like [`Self::run`], for queues that are reached with the SQS protocol.
     pub async fn run_remote(&self, queues: &RemoteQueues) {
         let mut warning = JoinSet::new();
+        let parking = Arc::clone(&self.work.parking);
+        let urls = queues.urls();
+        warning.spawn(async move {
+            if let Some(changed) = parking.record_urls(&urls).await {
+                tracing::warn!(target: LOG_TARGET, "{changed}");
+            }
+        });
         let max_age = self.work.routing.load().max_age();
         // With a dead-letter queue or a backlog, the worker stores an event at its last receive, which keeps the order.
         if let (None, Some(max_age)) = (&queues.dead_letters, max_age) {
@@ -162,6 +169,8 @@ impl<D: Deliver> WorkerInstance<D> {
             });
         }
         self.run_all(queues.clients().await).await;
+        // The tasks keep the parking store open.
+        warning.shutdown().await;
     }
 
     /// Returns whether the limits of `plan`, and whether its parking store, differ from those of this worker. Neither

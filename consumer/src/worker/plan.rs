@@ -34,6 +34,11 @@ impl<D: Deliver> WorkerPlan<D> {
         self.limits.visibility
     }
 
+    /// Returns the location of the parking store.
+    pub fn parking(&self) -> &ParkingSettings {
+        &self.parking
+    }
+
     /// Returns the directory of the parking store, or `None` if the store is not a file.
     pub fn parking_directory(&self) -> Option<&Path> {
         self.parking.directory()
@@ -74,6 +79,12 @@ impl RemoteQueues {
         std::iter::once((&self.events, self.dead_letters.as_ref()))
             .chain(separate)
             .collect()
+    }
+
+    /// Returns the URLs of the queues, without the dead-letter queues.
+    pub(crate) fn urls(&self) -> Vec<String> {
+        let all = self.all().into_iter();
+        all.map(|(queue, _)| queue.url.clone()).collect()
     }
 
     /// Creates clients for the queues of [`Self::all`].

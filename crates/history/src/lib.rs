@@ -34,6 +34,7 @@ mod store_thread;
 mod tests;
 
 pub use activity::{Counts, Endpoint, Health};
+pub use database::sqlite::CATALOG;
 pub use database::sqlite::back_up;
 pub use error::HistoryError;
 pub use payload::Payload;

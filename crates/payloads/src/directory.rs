@@ -12,7 +12,7 @@ use std::time::{Duration, SystemTime};
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use hookgate_process::directory::create_private_directory;
+use hookgate_process::directory::{STORE_ID, create_private_directory};
 use hookgate_process::failpoint;
 use hookgate_process::priority::{lower_if_large, pieces};
 use tokio::sync::Semaphore;
@@ -199,6 +199,7 @@ impl Directory {
     pub fn copy_new(&self, target: &Path) -> io::Result<u64> {
         let mut copied = 0;
         create_private_directory(target)?;
+        if_exists(fs::copy(self.root.join(STORE_ID), target.join(STORE_ID)))?;
         for area in [SPILL, KEPT, LARGE] {
             self.walk(area, &mut |key, _| {
                 let copy = target.join(&key);

@@ -5,6 +5,9 @@ use std::io;
 use std::os::unix::fs::{DirBuilderExt as _, PermissionsExt as _};
 use std::path::Path;
 
+/// The file with the random id of a history or payload directory.
+pub const STORE_ID: &str = "STORE-ID";
+
 const OWNER_ONLY: u32 = 0o700;
 
 /// Creates a directory and its missing parents with mode 0700, whatever the umask. A directory that already exists

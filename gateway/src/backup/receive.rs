@@ -12,7 +12,7 @@ use super::store::{self, BackupStore};
 use super::stream::{self, RecordFields};
 use super::table::CopiedTable;
 use super::target::create_new_directory;
-use crate::embedded::snapshot::{CHECKPOINT, DataFile, LOG};
+use crate::embedded::snapshot::{CHECKPOINT, DataFile, IDENTITY, LOG};
 
 /// The amount of memory, in bytes, at which buffered rows are committed.
 const BATCH: usize = 16 << 20;
@@ -38,6 +38,10 @@ pub fn receive(
             (stream::STORE, _) => {
                 let store = BackupStore::named(&text())?;
                 create_new_directory(&root.join(store.name()))?;
+                if store == BackupStore::Data && !fields[1].is_empty() {
+                    let path = root.join(store.name()).join(IDENTITY);
+                    std::fs::write(&path, &fields[1]).map_err(BackupError::at(&path))?;
+                }
                 received.push(store);
             }
             (stream::TABLE, Some(store)) => {

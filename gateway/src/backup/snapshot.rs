@@ -1,6 +1,6 @@
 //! Takes snapshots of the stores that this process has open, and writes them as a stream.
 
-use std::fs::File;
+use std::fs::{self, File};
 use std::io::{Read as _, Write};
 
 use hookgate_consumer::hosted::WorkerInstance;
@@ -9,7 +9,7 @@ use redb::{MultimapTableHandle as _, ReadTransaction, TableHandle as _};
 use super::store::BackupStore;
 use super::{BackupError, stream};
 use crate::embedded::Embedded;
-use crate::embedded::snapshot::{CHECKPOINT, FileSnapshot};
+use crate::embedded::snapshot::{CHECKPOINT, FileSnapshot, IDENTITY};
 
 /// The maximum number of a file's bytes in one record.
 const PIECE: u64 = 1 << 20;
@@ -17,6 +17,8 @@ const PIECE: u64 = 1 << 20;
 /// The snapshots of one backup. Writers do not wait for a snapshot, but cannot free the space that it refers to.
 pub struct StoreSnapshots {
     data: Option<FileSnapshot>,
+    /// The queue's file `IDENTITY`, or nothing.
+    identity: Vec<u8>,
     parking: Option<ReadTransaction>,
 }
 
@@ -27,11 +29,22 @@ impl StoreSnapshots {
         worker: Option<&WorkerInstance>,
     ) -> Result<Self, BackupError> {
         let data = data.map(Embedded::snapshot).transpose()?;
+        let identity = data
+            .as_ref()
+            .map(|data| data.layout.directory.with_file_name(IDENTITY));
+        let identity = match identity.filter(|path| path.exists()) {
+            Some(path) => fs::read(&path).map_err(BackupError::at(&path))?,
+            None => Vec::new(),
+        };
         let parking = match worker {
             Some(worker) => worker.parking_snapshot()?,
             None => None,
         };
-        Ok(Self { data, parking })
+        Ok(Self {
+            data,
+            identity,
+            parking,
+        })
     }
 
     /// Returns the stores that have a snapshot.
@@ -45,9 +58,13 @@ impl StoreSnapshots {
 
     /// Writes the stream and releases the snapshots. If a store cannot be read, the stream ends with the reason.
     pub fn send(self, to: &mut dyn Write) -> Result<(), BackupError> {
-        let Self { data, parking } = self;
+        let Self {
+            data,
+            identity,
+            parking,
+        } = self;
         let sent = data
-            .map_or(Ok(()), |files| send_files(&files, to))
+            .map_or(Ok(()), |files| send_files(&files, &identity, to))
             .and_then(|()| {
                 parking.map_or(Ok(()), |rows| send_tables(BackupStore::Parking, &rows, to))
             });
@@ -61,10 +78,21 @@ impl StoreSnapshots {
     }
 }
 
-fn send_files(snapshot: &FileSnapshot, to: &mut dyn Write) -> Result<(), BackupError> {
+fn send_files(
+    snapshot: &FileSnapshot,
+    identity: &[u8],
+    to: &mut dyn Write,
+) -> Result<(), BackupError> {
+    // Release 0.3.0 rejects an unknown file, but ignores this field.
+    stream::write(
+        to,
+        stream::STORE,
+        BackupStore::Data.name().as_bytes(),
+        identity,
+    )
+    .map_err(BackupError::Interrupted)?;
     let mut send =
         |tag, field: &[u8]| stream::write(to, tag, field, &[]).map_err(BackupError::Interrupted);
-    send(stream::STORE, BackupStore::Data.name().as_bytes())?;
     send(stream::FILE, CHECKPOINT.as_bytes())?;
     send(stream::BYTES, &snapshot.checkpoint)?;
     let mut piece = Vec::new();

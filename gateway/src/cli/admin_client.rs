@@ -56,6 +56,8 @@ pub(super) enum AdminClientError {
     History(#[from] HistoryError),
     #[error(transparent)]
     Control(#[from] hookgate_control::ControlError),
+    #[error(transparent)]
+    Identity(#[from] crate::service::stores::IdentityError),
     #[error(
         "the admin listener's port is 0 in {}, so the system chose a port when the gateway started\n\
          hint: `serve` printed the address at startup; pass it with `--admin`",

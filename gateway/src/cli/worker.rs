@@ -13,9 +13,10 @@ use hookgate_net::proxy::Proxy;
 use super::admin_client::{self, running_config, running_history};
 use super::api::objects::{DESTINATIONS, ObjectCommand};
 use super::api::{self, ApiCommand as _, ApiOptions};
-use super::{CONFIG, OK};
+use super::{CONFIG, FAILED, OK};
 use crate::config::aws_environment::AwsEnvironment;
 use crate::config::{self, LoadedConfig, Problem, Problems};
+use crate::service::stores::StorePair;
 
 /// The configuration argument of the worker's commands.
 #[derive(Debug, Args)]
@@ -98,6 +99,13 @@ fn located(loaded: &LoadedConfig, found: Vec<Problem>) -> CommandError {
     rejected(&loaded.located(problems))
 }
 
+/// Fails if the parking store is known to be lost.
+fn expect_parking(loaded: &LoadedConfig, fetched: &AwsEnvironment) -> Result<(), CommandError> {
+    StorePair::of(&loaded.settings, fetched)
+        .map_or(Ok(()), |pair| pair.expect_parking())
+        .map_err(|error| (FAILED, format!("error: {error}")))
+}
+
 impl WorkerConfig {
     fn running(&self) -> Result<(LoadedConfig, AwsEnvironment), CommandError> {
         running_config(&self.config).map_err(|problems| rejected(&problems))
@@ -122,6 +130,13 @@ impl WorkerLocator for WorkerConfig {
         match sections.parking_directory() {
             // Before the first start, a missing store only means that nothing is parked.
             Some(directory) if !directory.exists() && (has_served || !sections.delivers()) => {
+                if let Err((_, lost)) = expect_parking(&loaded, &fetched) {
+                    let path = directory.display();
+                    return Err((
+                        CONFIG,
+                        format!("error: there is no parking store in {path}\n{lost}"),
+                    ));
+                }
                 let what = format!(
                     "error: there is no parking store in {}
 \
@@ -134,6 +149,7 @@ impl WorkerLocator for WorkerConfig {
             Some(_) => {}
             None => fetched.fetch_secrets(settings, &sections.parking_references()),
         }
+        expect_parking(&loaded, &fetched)?;
         let parking = sections
             .parking(&fetched)
             .map_err(|found| located(&loaded, found))?;
@@ -247,6 +263,7 @@ pub(super) fn migrate(command: &MigrateCommand, out: &mut dyn Write, err: &mut d
         let (loaded, mut fetched) = command.file.running()?;
         let sections = &loaded.settings.worker.sections;
         fetched.fetch_secrets(&loaded.settings, &sections.database_references());
+        expect_parking(&loaded, &fetched)?;
         let targets = sections.migration_targets(&fetched, is_revert);
         targets.map_err(|found| located(&loaded, found))
     };

@@ -73,7 +73,12 @@ fn problem(settings: &Settings, role: Role) -> Option<Problem> {
 
 /// Leaves a gateway without sources, plugins or backends. It provides only the admin listener and reloading.
 fn remove_gateway(settings: &mut Settings) {
-    if let Some(queue) = settings.consumers.take().and_then(listener) {
+    let directory = settings.backend.queue_directory();
+    if let Some(queue) = settings
+        .consumers
+        .take()
+        .and_then(|consumers| listener(consumers, directory))
+    {
         settings.worker_queue = queue;
     }
     settings.admin_listen = settings
@@ -102,11 +107,12 @@ fn remove_gateway(settings: &mut Settings) {
 }
 
 /// Returns how to reach the embedded queue's listener, with the access key named `worker` or else the first.
-fn listener(mut consumers: ConsumerSettings) -> Option<WorkerQueue> {
+fn listener(mut consumers: ConsumerSettings, directory: Option<&Path>) -> Option<WorkerQueue> {
     let keys = &mut consumers.access_keys;
     let (key_id, secret) = keys.remove_entry("worker").or_else(|| keys.pop_first())?;
     let scheme = if consumers.is_tls { "https" } else { "http" };
     Some(WorkerQueue::Listener {
+        directory: directory.map(Path::to_owned),
         origin: format!("{scheme}://{}", connectable(consumers.listen)),
         key_id,
         secret,

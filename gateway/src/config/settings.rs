@@ -85,6 +85,8 @@ pub enum WorkerQueue {
     },
     /// Through the listener of the embedded queue, which a gateway in another process opens.
     Listener {
+        /// The directory of the gateway's database, which may be on another machine.
+        directory: Option<PathBuf>,
         /// The listener's scheme, address and port.
         origin: String,
         /// The id of the access key.
@@ -230,6 +232,14 @@ impl Settings {
     /// Returns the secret references of the consumers' access keys.
     pub fn access_keys(&self) -> impl Iterator<Item = &SecretRef> {
         self.consumers.iter().flat_map(|of| of.access_keys.values())
+    }
+
+    /// Returns the directory of the embedded queue, also in a worker that reaches it through its listener.
+    pub fn embedded_queue(&self) -> Option<&Path> {
+        match &self.worker_queue {
+            WorkerQueue::Listener { directory, .. } => directory.as_deref(),
+            WorkerQueue::Local | WorkerQueue::Sqs { .. } => self.backend.queue_directory(),
+        }
     }
 
     /// Returns references to the secrets that are read only at startup: the admin token, the Redis passwords and the

@@ -250,6 +250,7 @@ impl LoadedConfig {
                 origin,
                 key_id,
                 secret,
+                ..
             } => {
                 let queue = |id: QueueId| {
                     RemoteQueue::at(&format!("{origin}/000000000000/{}", id.name()), visibility)

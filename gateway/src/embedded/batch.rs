@@ -60,6 +60,10 @@ impl<'request> WriteBatch<'_, 'request> {
                 self.forget(key, asked).map(WriteResult::Forgotten)
             }
             WriteOperation::Send(message, lease) => self.send(message, lease),
+            WriteOperation::ContinueAfter(sequence) => {
+                self.log.counters.next = self.log.counters.next.max(sequence + 1);
+                Ok(WriteResult::Opened)
+            }
             WriteOperation::Open | WriteOperation::Tidy => Ok(WriteResult::Opened),
             WriteOperation::Consume(asked) if asked.is_move() && self.index.is_disk_full => {
                 Ok(WriteResult::DiskFull)

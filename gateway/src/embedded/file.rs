@@ -28,6 +28,7 @@ use super::storage::log::Log;
 use crate::failpoint;
 
 pub(crate) const MARKER: &str = "FORMAT";
+pub(crate) const IDENTITY: &str = "IDENTITY";
 /// The directory of format 2. Nothing in it is named "log", which would invite its deletion when the disk is full.
 pub(crate) const LOG: &str = "segments";
 const MIGRATING: &str = "MIGRATING";
@@ -72,7 +73,7 @@ impl Format {
                 return Err(FileError::at(&marker)(error).into());
             }
             Err(_) if has_redb => Self::Redb,
-            Err(_) if has_log => Self::Log,
+            Err(_) if has_log || directory.join(IDENTITY).exists() => Self::Log,
             Err(_) => return Ok(None),
         };
         let (path, directory) = (format.main_file(directory), directory.to_owned());

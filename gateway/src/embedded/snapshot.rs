@@ -9,7 +9,7 @@ use super::sequence::MARK;
 use super::storage::records::record::RecordKind;
 use crate::queue::QueueError;
 
-pub(crate) use super::file::LOG;
+pub(crate) use super::file::{IDENTITY, LOG};
 pub(crate) use super::format1::{
     CLAIMS, DATABASE, DEAD, EXPIRY, MESSAGES, NUMBERS, RECEIVED, SENT, SENT_ORDER,
 };
@@ -39,7 +39,7 @@ pub(crate) fn stored_files(directory: &Path) -> Result<Vec<PathBuf>, DatabaseOpe
             names.map(|name| Path::new(LOG).join(name)).collect()
         }
     };
-    let small = [MARKER, MARK].map(PathBuf::from).into_iter();
+    let small = [MARKER, MARK, IDENTITY].map(PathBuf::from).into_iter();
     files.extend(small.filter(|name| directory.join(name).exists()));
     Ok(files)
 }

@@ -15,7 +15,7 @@ use tokio::time::timeout;
 
 use super::backends::Backends;
 use super::start::{self, ProblemPolicy, StartInputs, StartStage};
-use super::{api, monitor, payloads};
+use super::{api, monitor, payloads, stores};
 use crate::config::aws_environment::{AwsEnvironment, OFFLINE};
 use crate::config::problem::KeyPath;
 use crate::config::{self, LoadedConfig, Problem, Problems, Role, Severity, WorkerParts};
@@ -143,6 +143,7 @@ pub fn check_role(file: &Path, reach: CheckScope, role: Role) -> Problems {
     found.add_all(Vec::from_iter(
         hookgate_trace::problem().map(|what| Problem::warning(KeyPath::new(&[]), what)),
     ));
+    found.add_all(stores::unshared(&loaded.settings));
     found.add_all(payloads::unprotected_sources(
         &loaded.settings,
         &parts.tenants,
@@ -183,6 +184,7 @@ pub fn check_role(file: &Path, reach: CheckScope, role: Role) -> Problems {
         found.add_all(Vec::from_iter(payloads::temporary_directory(
             &loaded.settings,
         )));
+        found.add_all(stores::problems(&loaded.settings, &fetched));
         found.add_all(payloads::inspect(&loaded.settings, retention));
         problems.extend(loaded.located(found));
         if let Some(worker) = parts.worker.as_ref().filter(|_| knows_backends) {

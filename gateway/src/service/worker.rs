@@ -9,12 +9,15 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
-use hookgate_consumer::hosted::{PendingReload, RemoteQueues, WorkerInstance, WorkerPlan};
+use hookgate_consumer::hosted::{
+    ParkingHandle, PendingReload, RemoteQueues, WorkerInstance, WorkerPlan,
+};
 use hookgate_control::Follower;
 use hookgate_history::Recorder;
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
+use super::stores::StoreGuard;
 use crate::config::WorkerParts;
 use crate::embedded::Embedded;
 use crate::http::admin::WorkerSlot;
@@ -26,6 +29,7 @@ use broker::LocalBroker;
 /// The place of the worker in a process, whether or not the configuration has one yet.
 pub(super) struct WorkerHost {
     pub slot: WorkerSlot,
+    pub stores: StoreGuard,
     /// Set if the worker reaches its queue over the network.
     remote: OnceLock<RemoteQueues>,
     embedded: Option<Arc<Embedded>>,
@@ -43,9 +47,15 @@ pub(super) struct WorkerHost {
 
 impl WorkerHost {
     /// Creates a host without a worker. `embedded` is the queue, if it is in this process.
-    pub fn new(embedded: Option<Arc<Embedded>>, history: Recorder, runtime: Handle) -> Self {
+    pub fn new(
+        embedded: Option<Arc<Embedded>>,
+        stores: StoreGuard,
+        history: Recorder,
+        runtime: Handle,
+    ) -> Self {
         Self {
             slot: WorkerSlot::default(),
+            stores,
             remote: OnceLock::new(),
             embedded,
             history,
@@ -75,13 +85,22 @@ impl WorkerHost {
         if queues.is_none() && self.embedded.is_none() {
             return Err("the worker cannot read an in-memory queue".into());
         }
+        let parking = plan.parking().clone();
+        self.stores
+            .expect_parking_file(&parking)
+            .map_err(|error| error.to_string())?;
         self.warn_of_new_parking_store(&plan);
         let opened = self.runtime.block_on(WorkerInstance::open(
             plan,
             self.stop.clone(),
             Some(self.history.clone()),
         ));
-        let _ = self.slot.set(opened.map_err(|error| error.to_string())?);
+        let worker = opened.map_err(|error| error.to_string())?;
+        let attached = self.stores.attach(&parking, ParkingHandle::of(&worker));
+        self.runtime
+            .block_on(attached)
+            .map_err(|error| error.to_string())?;
+        let _ = self.slot.set(worker);
         if let Some(queues) = queues {
             self.remote.get_or_init(|| queues);
         }
@@ -180,5 +199,6 @@ impl WorkerHost {
         if self.slot.get().is_some() {
             self.ended().await;
         }
+        self.stores.stop().await;
     }
 }

@@ -9,6 +9,7 @@ mod api;
 mod commands;
 mod first_run;
 mod history;
+mod identity;
 mod isolation;
 mod kills;
 mod limits;

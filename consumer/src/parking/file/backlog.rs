@@ -22,7 +22,7 @@ use crate::parking::damaged::parked_or_placeholder;
 use crate::parking::{Key, ParkedEvent, ParkingError};
 
 /// Opens a table. It is missing if a command reads a file that only an earlier release has written.
-fn optional<K: redb::Key, V: redb::Value>(
+pub(super) fn optional<K: redb::Key, V: redb::Value>(
     transaction: &ReadTransaction,
     table: TableDefinition<'_, K, V>,
 ) -> Result<Option<ReadOnlyTable<K, V>>, ParkingError> {

@@ -216,6 +216,17 @@ impl PostgresParking {
         Ok(self.has_backlog.load(Relaxed))
     }
 
+    pub(super) async fn expect_backlog(&self) -> Result<(), ParkingError> {
+        if !self.has_backlog().await? {
+            let reason = format!(
+                "the schema has no tables for the backlog\nhint: run `{} migrate`",
+                program::name()
+            );
+            return Err(Failure::unavailable(reason).into());
+        }
+        Ok(())
+    }
+
     /// Runs a query on the backlog's tables. Without those tables, there are no rows.
     async fn read_backlog(
         &self,
@@ -342,13 +353,7 @@ impl BacklogStore for PostgresParking {
     }
 
     async fn put_setting(&self, name: &str, value: &str) -> Result<(), ParkingError> {
-        if !self.has_backlog().await? {
-            let reason = format!(
-                "the schema has no tables for the backlog\nhint: run `{} migrate`",
-                program::name()
-            );
-            return Err(Failure::unavailable(reason).into());
-        }
+        self.expect_backlog().await?;
         let put = "INSERT INTO {schema}.backlog_settings VALUES ($1, $2) ON CONFLICT (name) DO UPDATE SET value = $2";
         let session = self.begin().await?;
         session.rows(put, &[&name, &value]).await?;

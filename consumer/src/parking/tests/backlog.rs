@@ -27,14 +27,14 @@ everywhere! {
     concurrent_lookups_get_their_own_results
 }
 
-const NOW: AddReason = AddReason::Waiting(Duration::ZERO, None);
+pub(super) const NOW: AddReason = AddReason::Waiting(Duration::ZERO, None);
 
 /// Returns the access of a new worker.
-fn worker(parking: &impl Parking) -> Backlog {
+pub(super) fn worker(parking: &impl Parking) -> Backlog {
     Backlog::new(parking.backlog().unwrap().0)
 }
 
-fn entry(key: &str, n: u64, reason: AddReason) -> NewEntry {
+pub(super) fn entry(key: &str, n: u64, reason: AddReason) -> NewEntry {
     let event = sample(key, &format!("{key}{n}"), n);
     let route = EntryRoute {
         tenant: key[..1].to_owned(),
@@ -69,7 +69,7 @@ async fn open(backlog: &Backlog, key: &str, destination: &str) -> KeyBacklog {
     key
 }
 
-async fn add(backlog: &Backlog, destination: &str, mut new: NewEntry) {
+pub(super) async fn add(backlog: &Backlog, destination: &str, mut new: NewEntry) {
     let mut key = open(backlog, new.entry.event.group(), destination).await;
     key.add(&mut new, None).await.unwrap();
 }

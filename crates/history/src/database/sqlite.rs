@@ -19,7 +19,8 @@ use super::{Access, Database, Row, Scope, Statement, Value, parameter_list};
 use crate::error::{HistoryError, Result};
 use crate::settings::Location;
 
-const CATALOG: &str = "catalog.sqlite";
+/// The file that every history directory has.
+pub const CATALOG: &str = "catalog.sqlite";
 
 /// With pages of 4 KiB, a typical payload would leave half of its page empty.
 const NEW_FILE: &str = "PRAGMA page_size = 8192; PRAGMA journal_mode = WAL;";

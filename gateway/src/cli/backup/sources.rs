@@ -5,6 +5,7 @@ use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
 use hookgate_consumer::hosted::parking_file::ADMIN_FILE;
+use hookgate_consumer::worker::ParkingSettings;
 use hookgate_message::escape;
 use http::{StatusCode, header};
 
@@ -18,6 +19,7 @@ use crate::http::admin::backup::{
     EARLIER_MEDIA_TYPE, INCLUDED_HEADER, MEDIA_TYPE, OMITTED_HEADER, PATH,
 };
 use crate::http::client::download::Download;
+use crate::service::stores::StorePair;
 
 /// The maximum number of bytes of an error response that are printed.
 const MAX_REASON: u64 = 1024;
@@ -53,6 +55,9 @@ pub(super) fn open(admin: &AdminAddress) -> Result<Vec<BackupSource>, AdminClien
         }
         return Ok(vec![streamed(download)?]);
     };
+    if let Some(directory) = settings.worker.sections.parking_directory() {
+        StorePair::new(&settings, ParkingSettings::File(directory)).expect_parking()?;
+    }
     let mut sources: Vec<BackupSource> = Vec::new();
     for store in BackupStore::ALL {
         let is_covered = sources.iter().any(|source| source.stores.contains(&store));

@@ -124,7 +124,7 @@ async fn a_parking_that_may_not_be_written_is_not_blamed_on_the_disk() {
     let directory = world::directory();
     let at = directory.path();
     fs::create_dir(at.join("parking")).unwrap();
-    fs::write(at.join("parking/parking.redb"), "").unwrap();
+    fs::write(at.join("parking/parking.redb"), "not empty").unwrap();
     for (path, mode) in [
         ("", 0o755),
         ("parking", 0o755),

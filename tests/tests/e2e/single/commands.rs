@@ -143,6 +143,10 @@ async fn a_new_parking_store_for_a_queue_that_was_consumed_before_is_a_warning()
     let site = Site::new(&tenant);
     for (parking, is_warned) in [("parking", false), ("parking", false), ("other", true)] {
         site.configure(&format!("[parking]\npath = '{parking}'\n{tenant}"));
+        if is_warned {
+            assert_contains(&site.run("serve", 1).await, "is missing or empty");
+            site.run("stores accept-loss parking", 0).await;
+        }
         let gateway = site.serve().await;
         send(&gateway, "acme", &format!("a{}", fastrand::u64(..))).await;
         emptied(&gateway).await;

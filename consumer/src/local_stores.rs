@@ -1,0 +1,52 @@
+//! Warns of stores on one machine beside a queue that several machines can use.
+
+use hookgate_config::problem::{KeyPath, Problem};
+
+/// The stores that a process keeps in directories.
+#[derive(Debug, Clone, Copy)]
+pub struct LocalStores {
+    /// Whether the parking store is a file.
+    pub parking: bool,
+    /// Whether the history is a directory.
+    pub history: bool,
+    /// Whether the payload store is a directory.
+    pub payloads: bool,
+}
+
+impl LocalStores {
+    /// Returns a warning for each of the stores, for a process whose queue is shared.
+    pub fn warnings(self) -> Vec<Problem> {
+        let warning = |section, store, consequence, setting| {
+            let what =
+                format!("the {store} is on this machine, but the queue is shared: {consequence}");
+            Problem::warning(KeyPath::new(&[section]), what)
+                .hint(format!("for several machines, set {setting}"))
+        };
+        let mut warnings = Vec::new();
+        if self.parking {
+            warnings.push(warning(
+                "parking",
+                "parking store",
+                "a second worker would reorder events, and waiting events are lost with this disk",
+                "`parking.table` or `parking.database`",
+            ));
+        }
+        if self.history {
+            warnings.push(warning(
+                "history",
+                "history",
+                "it lacks the records of other machines",
+                "`history.database`",
+            ));
+        }
+        if self.payloads {
+            warnings.push(warning(
+                "payloads",
+                "payload directory",
+                "other machines cannot read its large and spilled events",
+                "`payloads.url`, or mount the same directory on all of them",
+            ));
+        }
+        warnings
+    }
+}

@@ -1,0 +1,75 @@
+//! `hookgate stores`: continues after the loss of a store.
+
+use std::io::Write;
+use std::path::Path;
+
+use super::ConfigFile;
+use super::admin_client::{self, AdminClientError, running_config};
+use crate::service::stores::{self, StorePair};
+
+pub(super) const HELP: &str = "\
+If you have a backup, use `hookgate restore` instead. This command deletes no events.
+Run it as Hookgate's user. For the queue or a parking file, stop Hookgate first.
+
+Examples:
+  hookgate stores accept-loss parking
+
+Exit codes:
+  0   the loss was accepted, or the store is not lost
+  1   a store is in use, damaged or unreachable
+  78  configuration error";
+
+/// The subcommands of `stores`.
+#[derive(Debug, clap::Subcommand)]
+pub enum StoresCommand {
+    /// Give up the contents of a store that is missing, empty or replaced, and continue with what is there now
+    AcceptLoss {
+        /// The store that is lost
+        #[arg(value_enum)]
+        store: LostStore,
+        #[command(flatten)]
+        file: ConfigFile,
+    },
+}
+
+/// A store whose loss an operator must accept.
+#[derive(Debug, Clone, Copy, clap::ValueEnum)]
+pub enum LostStore {
+    /// The embedded database, with its queued events and claims
+    Queue,
+    /// The parking store, with its backlogs, parked events and pauses
+    Parking,
+}
+
+pub(super) fn run(command: &StoresCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
+    let StoresCommand::AcceptLoss { store, file } = command;
+    admin_client::exit_code(accept_loss(*store, &file.config, out), err)
+}
+
+fn accept_loss(
+    store: LostStore,
+    config: &Path,
+    out: &mut dyn Write,
+) -> Result<(), AdminClientError> {
+    let (loaded, mut fetched) = running_config(config).map_err(AdminClientError::Config)?;
+    let settings = &loaded.settings;
+    let sections = &settings.worker.sections;
+    fetched.fetch_secrets(settings, &sections.parking_references());
+    let parking = sections.parking(&fetched).map_err(|found| {
+        let mut problems = loaded.problems.none();
+        problems.add_all(found);
+        AdminClientError::Config(loaded.located(problems))
+    })?;
+    let pair = StorePair::new(settings, parking);
+    let changes = match store {
+        LostStore::Queue => stores::accept_queue_loss(settings, &pair)?,
+        LostStore::Parking => stores::accept_parking_loss(&pair)?,
+    };
+    if changes.is_empty() {
+        writeln!(out, "there is no loss of this store to accept")?;
+    }
+    for change in changes {
+        writeln!(out, "{change}")?;
+    }
+    Ok(())
+}

@@ -1,0 +1,247 @@
+//! Tests that a missing, emptied, foreign or older store is never mistaken for the current one.
+
+use std::fs;
+
+use hookgate_tests::worker::Worker;
+
+use super::*;
+
+const LOST: &str = "is missing or empty";
+
+/// Leaves these events in the backlog of a paused destination, and stops.
+async fn hold(site: &Site, ids: &[&str]) {
+    let gateway = site.serve().await;
+    site.run("destinations pause acme/app", 0).await;
+    for id in ids {
+        send(&gateway, "acme", id).await;
+    }
+    dequeued(&gateway).await;
+    gateway.terminate().await.unwrap();
+}
+
+/// Adds the event `a9` to whatever waits, and expects the application to receive these events.
+async fn delivers(site: &Site, application: &Application, expected: &[&str]) {
+    let gateway = site.serve().await;
+    send(&gateway, "acme", "a9").await;
+    dequeued(&gateway).await;
+    site.run("destinations resume acme/app", 0).await;
+    application.receives(expected).await;
+    gateway.terminate().await.unwrap();
+}
+
+/// Expects the start to fail for this reason, and `check` to agree. Then runs the command that both name.
+async fn accept_loss(site: &Site, store: &str, reason: &str) {
+    let command = format!("stores accept-loss {store}");
+    for text in [site.run("serve", 1).await, site.run("check", 0).await] {
+        assert_contains(&text, reason);
+        assert_contains(&text, &format!("`hookgate {command}`"));
+    }
+    site.run(&command, 0).await;
+    assert_contains(&site.run(&command, 0).await, "no loss");
+}
+
+fn remove(site: &Site, store: &str) {
+    fs::remove_dir_all(site.path().join(store)).unwrap();
+}
+
+fn replace(site: &Site, store: &str, from: &Path) {
+    remove(site, store);
+    fs::rename(from.join(store), site.path().join(store)).unwrap();
+}
+
+#[tokio::test]
+async fn a_lost_parking_file_stops_the_start_and_the_commands_until_its_loss_is_accepted() {
+    let application = Application::start().await;
+    let site = Site::new(&application.tenant("acme", ""));
+    let losses: [fn(&Site); 2] = [
+        |site| site.write("parking/parking.redb", ""),
+        |site| remove(site, "parking"),
+    ];
+    for (lose, (id, code)) in losses.into_iter().zip([("a1", 1), ("a2", 78)]) {
+        hold(&site, &[id]).await;
+        lose(&site);
+        site.run("stores accept-loss queue", 0).await;
+        assert_contains(&site.run("parked list", code).await, LOST);
+        for command in ["backup copy", "migrate --revert"] {
+            assert_contains(&site.run(command, 1).await, LOST);
+        }
+        accept_loss(&site, "parking", LOST).await;
+    }
+    delivers(&site, &application, &["acme a9"]).await;
+}
+
+#[tokio::test]
+async fn new_events_follow_the_backlog_after_the_loss_of_the_queue() {
+    let application = Application::start().await;
+    let site = Site::new(&application.tenant("acme", ""));
+    hold(&site, &["a1", "a2"]).await;
+    remove(&site, "data");
+    site.run("stores accept-loss parking", 0).await;
+    accept_loss(&site, "queue", LOST).await;
+    hold(&site, &["a3"]).await;
+    site.write("data/segments/CHECKPOINT", "");
+    assert_contains(&site.run("stores accept-loss queue", 0).await, "data/lost-");
+    delivers(
+        &site,
+        &application,
+        &["acme a1", "acme a2", "acme a3", "acme a9"],
+    )
+    .await;
+}
+
+#[tokio::test]
+async fn a_foreign_parking_file_is_used_only_on_request() {
+    let application = Application::start().await;
+    let [site, other] = [(); 2].map(|()| Site::new(&application.tenant("acme", "")));
+    tokio::join!(hold(&site, &[]), hold(&other, &["a1", "a2"]));
+    replace(&site, "parking", other.path());
+    accept_loss(&site, "parking", "belongs to another queue").await;
+    delivers(&site, &application, &["acme a1", "acme a2", "acme a9"]).await;
+}
+
+#[tokio::test]
+async fn backups_carry_the_identity_and_an_older_copy_is_logged_and_used() {
+    let application = Application::start().await;
+    let site = Site::new(&application.tenant("acme", ""));
+    let gateway = site.serve().await;
+    site.run("backup running", 0).await;
+    site.run("destinations pause acme/app", 0).await;
+    send(&gateway, "acme", "a1").await;
+    send(&gateway, "acme", "a2").await;
+    dequeued(&gateway).await;
+    gateway.kill().await.unwrap();
+    site.run("backup stopped", 0).await;
+    for backup in ["running", "stopped"] {
+        assert!(site.path().join(backup).join("data/IDENTITY").exists());
+    }
+
+    replace(&site, "data", &site.path().join("running"));
+    assert_contains(&site.run("check", 0).await, "the embedded queue is older");
+    delivers(&site, &application, &["acme a1", "acme a2", "acme a9"]).await;
+    site.logs("the embedded queue is older").await;
+
+    replace(&site, "parking", &site.path().join("running"));
+    hold(&site, &[]).await;
+    site.logs("the parking store was restored from an older copy")
+        .await;
+
+    site.write("data/IDENTITY", "damaged");
+    hold(&site, &[]).await;
+    site.logs("IDENTITY in data is damaged").await;
+    assert!(!site.run("check", 0).await.contains("warning"));
+}
+
+#[tokio::test]
+async fn a_lost_history_and_payload_directory_are_reported_and_delivery_continues() {
+    let application = Application::start().await;
+    let tenant = application.tenant("acme", "");
+    let site = Site::new(&format!(
+        "[history]\n[payloads]\ndirectory = 'payloads'\n{tenant}"
+    ));
+    hold(&site, &[]).await;
+    assert!(!site.run("check", 0).await.contains(LOST));
+    remove(&site, "history");
+    remove(&site, "payloads");
+    let checked = site.run("check", 0).await;
+    delivers(&site, &application, &["acme a9"]).await;
+    for text in [checked, site.log()] {
+        assert_contains(&text, &format!("history {LOST}"));
+        assert_contains(&text, &format!("payloads {LOST}"));
+    }
+    site.write("history/STORE-ID", "another");
+    let checked = site.run("check", 0).await;
+    assert_contains(&checked, "history is not the one");
+    assert!(!checked.contains(LOST));
+}
+
+#[tokio::test]
+async fn separate_roles_notice_the_loss_of_the_store_that_they_use() {
+    let application = Application::start().await;
+    let site = Site::new(&format!(
+        "[queue.listen]\naddress = '127.0.0.1:{}'\naccess_keys.worker = 'env:SECRET'\n\
+         [worker]\nadmin_listen = '127.0.0.1:{}'\n[history]\n{}",
+        world::port(),
+        world::port(),
+        application.tenant("acme", "")
+    ));
+    let role = |role| {
+        let mut command = gateway::command(site.path());
+        command.args(["serve", "--role", role]).envs(ENVIRONMENT);
+        command
+    };
+    let checked = site.run("check --offline --role worker", 0).await;
+    assert_contains(&checked, "the parking store is on this machine");
+    assert_contains(&checked, "the history is on this machine");
+
+    hold(&site, &["a1", "a2"]).await;
+    remove(&site, "data");
+    assert_contains(&site.run("serve --role gateway", 1).await, LOST);
+    site.run("stores accept-loss queue", 0).await;
+    let worker = Worker::spawn(role("worker"), site.path()).await.unwrap();
+    let gateway = Gateway::spawn(role("gateway"), site.path()).await.unwrap();
+    send(&gateway, "acme", "a3").await;
+    dequeued(&gateway).await;
+    site.run("destinations resume acme/app", 0).await;
+    application
+        .receives(&["acme a1", "acme a2", "acme a3"])
+        .await;
+    gateway.terminate().await.unwrap();
+    worker.terminate().await.unwrap();
+
+    remove(&site, "parking");
+    let _gateway = Gateway::spawn(role("gateway"), site.path()).await.unwrap();
+    assert_contains(&site.run("serve --role worker", 1).await, LOST);
+}
+
+mod in_postgres {
+    use hookgate_backends::postgres::Postgres;
+
+    use super::*;
+
+    fn sections(url: &str, application: &Application) -> String {
+        let tenant = application.tenant("acme", "");
+        format!("[parking]\ndatabase = 'main'\n[databases.main]\nurl = '{url}'\n{tenant}")
+    }
+
+    #[tokio::test]
+    async fn only_one_of_two_embedded_queues_gets_the_parking_store() {
+        let database = Postgres::shared().database().await.unwrap();
+        let sections = sections(&database.url, &Application::start().await);
+        let [one, other] = [(); 2].map(|()| Site::new(&sections));
+        one.run("migrate", 0).await;
+        let started = tokio::join!(
+            Gateway::start(one.path(), &ENVIRONMENT),
+            Gateway::start(other.path(), &ENVIRONMENT)
+        );
+        assert_ne!(started.0.is_ok(), started.1.is_ok());
+        let error = started.0.and(started.1).err().unwrap();
+        assert_contains(&error.to_string(), "its own parking store");
+    }
+
+    #[tokio::test]
+    async fn a_move_or_an_outage_permits_the_start_but_an_emptied_or_dropped_schema_does_not() {
+        let database = Postgres::shared().database().await.unwrap();
+        let application = Application::start().await;
+        let site = Site::new(&application.tenant("acme", ""));
+        hold(&site, &[]).await;
+        site.configure(&sections(&database.url, &application));
+        site.run("migrate", 0).await;
+        for loss in [
+            "TRUNCATE hookgate.backlog_settings",
+            "DROP SCHEMA hookgate CASCADE",
+        ] {
+            hold(&site, &[]).await;
+            database.ask(loss).await;
+            assert_contains(&site.run("serve", 1).await, LOST);
+            assert_contains(&site.run("migrate", 1).await, LOST);
+            site.run("stores accept-loss parking", 0).await;
+            site.run("migrate", 0).await;
+        }
+        site.logs("the parking store has changed from a file").await;
+        delivers(&site, &application, &["acme a9"]).await;
+
+        let unreachable = format!("postgres://hookgate@127.0.0.1:{}/main", world::port());
+        site.configure(&sections(&unreachable, &application));
+        send(&site.serve().await, "acme", "b1").await;
+    }
+}
