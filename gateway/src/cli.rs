@@ -8,6 +8,7 @@ mod api;
 mod backup;
 mod check;
 mod claims;
+mod control_store;
 mod cursor;
 mod dev;
 mod events;

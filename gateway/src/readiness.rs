@@ -51,12 +51,9 @@ impl Readiness {
         self.refresh.load_full()
     }
 
-    /// Replaces the list of problems with the control store. They never affect readiness.
-    pub fn control_trouble(&self, all: Vec<String>) {
-        self.control.store(Arc::new(HealthProblems {
-            all,
-            is_grave: false,
-        }));
+    /// Replaces the list of problems with the control store.
+    pub fn control_trouble(&self, troubles: HealthProblems) {
+        self.control.store(Arc::new(troubles));
     }
 
     /// Returns the problems with the control store.
@@ -76,7 +73,9 @@ impl Readiness {
 
     /// Returns whether the gateway is ready: it is serving and has no problem that affects readiness.
     pub fn get(&self) -> bool {
-        let is_grave = self.troubles.load().is_grave || self.refresh.load().is_grave;
+        let is_grave = self.troubles.load().is_grave
+            || self.refresh.load().is_grave
+            || self.control.load().is_grave;
         self.wanted.load(Ordering::SeqCst) && !is_grave
     }
 }

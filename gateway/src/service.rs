@@ -56,6 +56,7 @@ use start::{GatewayParts, ProblemPolicy, StartInputs, StartStage};
 use stores::{StoreGuard, StorePair};
 use worker::WorkerHost;
 
+pub(crate) use api::records::expected_control_store;
 pub use check::{CheckScope, check, check_role};
 
 /// How long shutdown waits for files that are still being read or compiled, so that a hung disk cannot prevent the
@@ -279,13 +280,12 @@ fn open_worker(
     Ok(Arc::new(worker))
 }
 
-/// Applies the settings of the history, the payload store and backpressure to a new gateway.
-fn configure(gateway: &mut Gateway<Backends>, loaded: &LoadedConfig, fetched: &AwsEnvironment) {
+/// Applies the settings of the payload store and backpressure to a new gateway.
+fn configure(gateway: &mut Gateway<Backends>, loaded: &LoadedConfig) {
     let settings = &loaded.settings;
     let mut problems = loaded.problems.none();
     problems.add_all(stores::prepare_directories(settings));
     log(&problems);
-    history::configure(&gateway.history, loaded, fetched);
     // In the worker role the gateway's queue is in memory, and must not receive the spill.
     let payloads = settings
         .payloads
@@ -342,7 +342,7 @@ impl Service {
         let pair = StorePair::of(settings, &fetched);
         let shared = remote_parking.clone().unwrap_or_default();
         let worker = open_worker(parts.worker, &gateway, pair, shared, &runtime)?;
-        configure(&mut gateway, &parts.loaded, &fetched);
+        configure(&mut gateway, &parts.loaded);
         gateway.tenants.store(Arc::new(tenants));
         let gateway = Arc::new(gateway);
         let live = Arc::new(ArcSwap::from_pointee(ActiveConfig {
@@ -356,9 +356,15 @@ impl Service {
             &parts.sandbox,
             &gateway,
             (&worker, remote_parking.clone().unwrap_or_default()),
+            &runtime,
         )?;
         let readiness = Arc::new(Readiness::default());
         readiness.refuse(refused);
+        if let Some(api) = &api {
+            api.report(&gateway, &readiness);
+        }
+        // The report has decided whether the history may be created.
+        history::configure(&gateway.history, &live.load().loaded, &fetched);
         let reload = Reloader::new(
             file,
             fetched,

@@ -69,6 +69,8 @@ class Runbook:
             title: "".join(re.findall(r"^```sh\n(.*?)^```", body, re.M | re.S)).splitlines()
             for title, body in re.findall(r"^## (.*?)\n(.*?)(?=^## |\Z)", text, re.M | re.S)
         }
+        # tests/tests/e2e/single/api/lost_control.rs runs these commands.
+        del self.pages["The control store is lost"]
         self.left = {(title, line) for title, lines in self.pages.items() for line in lines}
         self.title = "Before you begin"
         self.functions = f'aws() {{ {shlex.join([f"{target}/venv/bin/aws", "--endpoint-url", aws.endpoint, "--region", REGION])} "$@"; }}\n'

@@ -5,6 +5,7 @@
 
 use std::fmt;
 
+use hookgate_sql::postgres::UNFINISHED_TABLES;
 use tokio_postgres::Client;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::Type;
@@ -161,8 +162,25 @@ pub(super) async fn expect(
              hint: run `{} migrate`",
             crate::program::name()
         ))),
-        _ => Ok(()),
+        _ => expect_restored(client, schema).await,
     }
+}
+
+/// Fails during a restore, when a key's waiting events may still be missing, and a write could make the restore fail.
+async fn expect_restored(client: &Client, schema: &str) -> Result<(), Failure> {
+    let tables = "schema_versions|parked_(keys|events)|parking_(progress|audit)|backlog_(keys|events|totals|settings)";
+    let unfinished = client
+        .query_typed(
+            UNFINISHED_TABLES,
+            &[(&schema, Type::TEXT), (&tables, Type::TEXT)],
+        )
+        .await?;
+    if unfinished.is_empty() {
+        return Ok(());
+    }
+    Err(Failure::unavailable(format!(
+        "the schema `{schema}` has not been restored completely\nhint: wait for `pg_restore`, or repeat it"
+    )))
 }
 
 /// Fails unless the role can read and modify the given tables.

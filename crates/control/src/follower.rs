@@ -15,9 +15,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use hookgate_process::clock::SharedClock;
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 
 use crate::host::Host;
+use crate::identity::{ControlGuard, ExpectedStore};
 use crate::metrics::ControlMetrics;
 use replica::Replica;
 
@@ -46,6 +47,7 @@ enum FollowerRequest {
     /// Asks whether something is up to date after the next check.
     Check(Waiter),
     Rebuild,
+    ParkingRecord(Option<String>, oneshot::Sender<()>),
 }
 
 /// A deleted tenant. Times are milliseconds since the Unix epoch.
@@ -65,6 +67,7 @@ pub struct Deletion {
 #[derive(Default)]
 struct FollowerStatus {
     is_unreachable: AtomicBool,
+    has_loaded: AtomicBool,
     troubles: Mutex<Vec<String>>,
     deletions: Mutex<BTreeMap<String, Deletion>>,
 }
@@ -74,6 +77,7 @@ struct FollowerStatus {
 pub struct Follower {
     requests: mpsc::Sender<FollowerRequest>,
     status: Arc<FollowerStatus>,
+    pub(crate) guard: Arc<ControlGuard>,
 }
 
 impl Follower {
@@ -81,11 +85,20 @@ impl Follower {
     pub fn start(
         host: Arc<dyn Host>,
         snapshot: PathBuf,
+        expected: ExpectedStore,
         clock: SharedClock,
         metrics: ControlMetrics,
     ) -> std::io::Result<Self> {
         let status = Arc::<FollowerStatus>::default();
-        let mut replica = Replica::new(host, snapshot, clock, metrics, Arc::clone(&status));
+        let guard = Arc::new(ControlGuard::new(expected, Arc::clone(&clock)));
+        let mut replica = Replica::new(
+            host,
+            snapshot,
+            clock,
+            metrics,
+            Arc::clone(&status),
+            Arc::clone(&guard),
+        );
         replica.check();
         replica.load_plugins(true);
         replica.build(usize::MAX);
@@ -94,7 +107,35 @@ impl Follower {
         let thread = std::thread::Builder::new().name("control".into());
         let mut waiting = Vec::new();
         thread.spawn(move || while follow(&mut replica, &received, &mut waiting) {})?;
-        Ok(Self { requests, status })
+        Ok(Self {
+            requests,
+            status,
+            guard,
+        })
+    }
+
+    /// Returns the value with which other stores must record the control store, once that is verified and in use.
+    pub fn record(&self) -> watch::Receiver<Option<String>> {
+        self.guard.record.subscribe()
+    }
+
+    /// Adds the record of a parking store that could not be read at the start.
+    pub async fn add_parking_record(&self, record: Option<String>) {
+        let (answer, answered) = oneshot::channel();
+        let _ = self
+            .requests
+            .send(FollowerRequest::ParkingRecord(record, answer));
+        let _ = answered.await;
+    }
+
+    /// Returns whether this process has ever loaded the tenants, from the store or from its snapshot.
+    pub fn has_loaded(&self) -> bool {
+        self.status.has_loaded.load(SeqCst)
+    }
+
+    /// Returns whether the store was unreachable or lost at the last check.
+    pub fn is_unreachable(&self) -> bool {
+        self.status.is_unreachable.load(SeqCst)
     }
 
     /// Waits for a check that starts after this call. Returns whether the tenant, or its absence, is then up to date. While
@@ -104,7 +145,7 @@ impl Follower {
     }
 
     pub(crate) async fn refresh_of(&self, awaited: Awaited) -> bool {
-        !self.status.is_unreachable.load(SeqCst) && self.check(awaited).await
+        !self.is_unreachable() && self.check(awaited).await
     }
 
     /// Like [`Self::refresh`], for a caller that has just reached the store.
@@ -167,6 +208,10 @@ fn follow(
             match request {
                 FollowerRequest::Check(waiter) => waiting.push(waiter),
                 FollowerRequest::Rebuild => replica.invalidate_all(),
+                FollowerRequest::ParkingRecord(record, answer) => {
+                    replica.add_parking_record(record.as_deref());
+                    let _ = answer.send(());
+                }
             }
         }
         if wait.is_zero() {

@@ -16,6 +16,7 @@
 //! | `access`, `sso` | Roles, the rule for each route, and the users of a single sign-on proxy |
 //! | `operations` | Reads and changes, with their preconditions and audit records, and a tenant's view of the history |
 //! | `follower` | Keeps this process up to date with the store |
+//! | `identity` | Recognizes a missing, emptied or foreign store |
 //! | `store` | The tables, in SQLite or PostgreSQL |
 //! | `model` | The settings of a tenant, as clients send them and as they are stored |
 //! | `host` | The interface to the program that runs the tenants, their plugins and their deliveries |
@@ -27,6 +28,7 @@ mod error;
 mod finding;
 mod follower;
 mod host;
+mod identity;
 mod keys;
 mod metrics;
 mod model;
@@ -40,7 +42,7 @@ mod time;
 
 pub use access::{Actor, Role};
 pub use api::{Api, ApiBody, SignIn, WARNINGS_HEADER, openapi};
-pub use error::ControlError;
+pub use error::{ControlError, ControlLoss};
 pub use follower::{Deletion, Follower};
 pub use hookgate_sql::Location;
 pub use host::delivery::{
@@ -55,6 +57,7 @@ pub use host::{
     ControlSettings, Host, Provider, ProviderOption, ProviderSecret, SingleSignOn, TenantChange,
     Validation,
 };
+pub use identity::{ExpectedStore, ReplacementStore};
 pub use keys::{EncryptionKey, Keyring, TokenDigest};
 pub use metrics::ControlMetrics;
 pub use model::document::{TenantConfig, TenantDocument};

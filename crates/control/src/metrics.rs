@@ -9,6 +9,7 @@ use prometheus_client::registry::Registry;
 #[derive(Clone, Default)]
 pub struct ControlMetrics {
     pub(crate) unreachable: Gauge,
+    pub(crate) lost: Gauge,
     pub(crate) snapshot_stale: Gauge,
     pub(crate) tenants: Gauge,
     pub(crate) unreadable: Gauge,
@@ -40,6 +41,11 @@ impl ControlMetrics {
                 "control_unreachable",
                 "1 if the last check of the control store failed, so that changes are not applied",
                 self.unreachable,
+            ),
+            (
+                "control_lost",
+                "1 if the control store is missing, empty, damaged or foreign. It then also counts as unreachable",
+                self.lost,
             ),
             (
                 "control_snapshot_stale",

@@ -27,6 +27,7 @@ use hookgate_process::clock::{SharedClock, millis};
 use crate::access::Actor;
 use crate::error::Result;
 use crate::host::{ControlSettings, Host};
+use crate::identity::ControlGuard;
 use crate::problem::{ApiError, ApiResult};
 use crate::store::ControlStore;
 use crate::store::audit::AuditRecord;
@@ -35,6 +36,7 @@ use crate::time::Timestamp;
 pub(crate) struct Control {
     pub host: Arc<dyn Host>,
     pub clock: SharedClock,
+    guard: Arc<ControlGuard>,
     /// The idle connections, each with the settings that it was opened with.
     idle: Mutex<Vec<(Arc<ControlSettings>, ControlStore)>>,
     /// The idle connections to the history, each with the version of its settings.
@@ -49,10 +51,11 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Control {
-    pub fn new(host: Arc<dyn Host>, clock: SharedClock) -> Self {
+    pub fn new(host: Arc<dyn Host>, clock: SharedClock, guard: Arc<ControlGuard>) -> Self {
         Self {
             host,
             clock,
+            guard,
             idle: Mutex::default(),
             idle_history: Mutex::default(),
         }
@@ -66,9 +69,9 @@ impl Control {
             .pop()
             .filter(|(opened_with, _)| Arc::ptr_eq(opened_with, &settings));
         let run = |store: ControlStore| work(&store).map(|result| (result, store));
+        let idle = idle.filter(|(_, store)| self.guard.verify(store).is_ok());
         let done = idle.and_then(|(_, store)| run(store).ok());
-        let (result, store) =
-            done.map_or_else(|| run(ControlStore::open(&settings.location)?), Ok)?;
+        let (result, store) = done.map_or_else(|| run(self.guard.open(&settings.location)?), Ok)?;
         lock(&self.idle).push((settings, store));
         Ok(result)
     }

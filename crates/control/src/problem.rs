@@ -129,6 +129,9 @@ impl ApiError {
                 (detail.unwrap_or_default(), hint, findings)
             }
             Self::Throttled(reason, _) => (reason.into(), None, Vec::new()),
+            Self::Store(ControlError::Lost(loss)) => {
+                (loss.to_string(), Some(loss.hint().into()), Vec::new())
+            }
             Self::Store(_) => unavailable("the control store"),
             Self::Unavailable(store, _) => unavailable(store),
         };

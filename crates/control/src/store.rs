@@ -2,28 +2,31 @@
 
 pub(crate) mod audit;
 mod database;
+pub(crate) mod identity;
 pub(crate) mod plugins;
 pub(crate) mod sessions;
 pub(crate) mod tenants;
 pub(crate) mod tokens;
 
-use std::path::Path;
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
 
 use hookgate_process::directory::create_private_directory;
 use hookgate_sql::{Location, sqlite};
 
-use crate::error::{ControlError, Result};
+use crate::error::{ControlError, ControlLoss, Result};
 use database::Database;
 
 /// The statements that create each version of the schema from the one before.
-const MIGRATIONS: [&str; 3] = [
+const MIGRATIONS: [&str; 4] = [
     include_str!("store/schema.sql"),
     include_str!("store/plugins.sql"),
     include_str!("store/sessions.sql"),
+    include_str!("store/identity.sql"),
 ];
 
 /// The schema version of this release.
-const VERSION: i64 = 3;
+const VERSION: i64 = 4;
 
 /// The name of an embedded store's file.
 const FILE: &str = "control.sqlite";
@@ -36,7 +39,7 @@ pub struct ControlStore {
 }
 
 impl ControlStore {
-    /// Opens a store, and creates or upgrades it if necessary.
+    /// Opens a store whatever its identity is, and creates or upgrades it if necessary.
     pub(crate) fn open(location: &Location) -> Result<Self> {
         match location {
             Location::Directory(directory) => Self::open_file(&directory.join(FILE)),
@@ -52,20 +55,60 @@ impl ControlStore {
 
     /// Opens a store without changing it. Returns `None` if it does not exist yet, and fails if it could not be created.
     pub fn open_existing(location: &Location) -> Result<Option<Self>> {
-        let database = match location {
-            Location::Directory(directory) => {
-                let path = directory.join(FILE);
-                if !path.try_exists().map_err(ControlError::at(directory))? {
-                    return Ok(None);
-                }
-                Database::open_file(&path)?
+        match location {
+            Location::Directory(directory) => Self::open_existing_file(&directory.join(FILE)),
+            Location::Postgres { schema, connect } => {
+                Self::existing(Database::connect(connect, schema)?)
             }
-            Location::Postgres { schema, connect } => Database::connect(connect, schema)?,
-        };
+        }
+    }
+
+    pub(crate) fn open_existing_file(path: &Path) -> Result<Option<Self>> {
+        match path.metadata() {
+            Ok(file) if file.len() > 0 => Self::existing(Database::open_file(path)?),
+            Err(error) if error.kind() != ErrorKind::NotFound => Err(ControlError::at(path)(error)),
+            // SQLite would delete the log of an empty file.
+            _ => Ok(None),
+        }
+    }
+
+    fn existing(database: Database) -> Result<Option<Self>> {
+        if database.is_being_restored()? {
+            return Err(ControlLoss::Restoring.into());
+        }
         match read_version(&database)? {
             0 => database.check_privileges().map(|()| None),
             version => Ok(Some(Self { database, version })),
         }
+    }
+
+    /// Prepares a store from [`Self::open_existing`] for writing.
+    pub(crate) fn upgrade(self) -> Result<Self> {
+        self.database.apply_settings()?;
+        Self::prepare(self.database)
+    }
+
+    /// Fails if the file has been removed or replaced, which SQLite does not notice.
+    pub(crate) fn check_unmoved(&self) -> Result<()> {
+        if self.database.has_moved() {
+            return Err(ControlLoss::Missing.into());
+        }
+        Ok(())
+    }
+
+    /// Fails if damage to the file could hide a tenant.
+    pub(crate) fn check_integrity(&self) -> Result<()> {
+        if let Database::Sqlite(..) = self.database {
+            for row in self
+                .database
+                .query("PRAGMA integrity_check(tenants)", &[])?
+            {
+                if row.text(0)? != "ok" {
+                    return Err(ControlLoss::Damaged.into());
+                }
+            }
+        }
+        Ok(())
     }
 
     fn prepare(database: Database) -> Result<Self> {
@@ -91,17 +134,33 @@ impl ControlStore {
     }
 }
 
+/// Renames the files of a damaged store, and returns the new path.
+pub(crate) fn move_aside(directory: &Path, now: u64) -> Result<PathBuf> {
+    let name = format!("damaged-{now}.sqlite");
+    for suffix in ["-shm", "-wal", ""] {
+        let path = directory.join(format!("{FILE}{suffix}"));
+        if let Err(error) = std::fs::rename(&path, directory.join(format!("{name}{suffix}")))
+            && error.kind() != ErrorKind::NotFound
+        {
+            return Err(ControlError::at(path)(error));
+        }
+    }
+    Ok(directory.join(name))
+}
+
 /// Returns the schema version, or 0 if there are no tables. Fails if this release cannot use the store.
 fn read_version(database: &Database) -> Result<i64> {
     if !database.has_tables()? {
         return Ok(0);
     }
-    let sql = "SELECT max(version), max(works_from) FROM {schema_versions}";
+    let sql =
+        "SELECT coalesce(max(version), 0), coalesce(max(works_from), 0) FROM {schema_versions}";
     let row = database
         .query(sql, &[])?
         .pop()
         .ok_or(ControlError::Damaged)?;
     match row.int(1)? {
+        0 => Err(ControlLoss::Restoring.into()),
         needed if needed > VERSION => Err(ControlError::Version(needed)),
         _ => Ok(row.int(0)?),
     }

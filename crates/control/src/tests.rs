@@ -3,6 +3,7 @@
 mod access;
 mod follower;
 mod host;
+mod identity;
 mod input;
 mod objects;
 mod plugins;
@@ -128,6 +129,10 @@ impl Site {
     }
 
     fn start_with(&self, snapshot: &str, keys: &[&str]) -> Process {
+        self.start_expecting(snapshot, keys, ExpectedStore::default())
+    }
+
+    fn start_expecting(&self, snapshot: &str, keys: &[&str], expected: ExpectedStore) -> Process {
         let host = Arc::new(TestHost {
             settings: self.settings(keys).into(),
             history: self.history(),
@@ -140,8 +145,14 @@ impl Site {
             ControlMetrics::default(),
             self.directory.path().join(snapshot),
         );
-        let follower =
-            Follower::start(host.clone(), snapshot, self.clock.clone(), metrics.clone()).unwrap();
+        let follower = Follower::start(
+            host.clone(),
+            snapshot,
+            expected,
+            self.clock.clone(),
+            metrics.clone(),
+        )
+        .unwrap();
         Process {
             api: Api::new(
                 host.clone(),
@@ -323,14 +334,15 @@ use contract;
 contract! {
     fn a_later_schema_is_used_only_if_it_allows_this_release(site) {
         assert!(ControlStore::open_existing(&site.location).unwrap().is_none());
-        site.store().execute("INSERT INTO {schema_versions} VALUES (4, 3)");
-        site.store().execute("INSERT INTO {schema_versions} VALUES (5, 5)");
-        assert!(matches!(ControlStore::open(&site.location), Err(ControlError::Version(5))));
+        site.store().execute("INSERT INTO {schema_versions} VALUES (5, 4)");
+        site.store().execute("INSERT INTO {schema_versions} VALUES (6, 6)");
+        assert!(matches!(ControlStore::open(&site.location), Err(ControlError::Version(6))));
     }
 
     fn a_store_of_version_1_is_upgraded_and_stays_usable_for_its_release(site) {
         let token = site.start().tenant("acme");
         let store = site.store();
+        identity::remove_id(&store);
         for sql in ["DROP TABLE {sessions}", "DROP TABLE {plugins}", "DROP TABLE {plugin_parts}", "ALTER TABLE {head} DROP COLUMN plugins", "DELETE FROM {schema_versions} WHERE version > 1"] {
             store.execute(sql);
         }
@@ -338,18 +350,20 @@ contract! {
         assert_eq!((inspected.tenant_names().unwrap(), inspected.plugins().unwrap().len()), (vec!["acme".into()], 0));
         assert_eq!(store.execute("SELECT version FROM {schema_versions}").len(), 1);
 
-        let process = site.start();
+        // The first snapshot has an id, which that of an earlier release would not.
+        let process = site.start_with("upgraded", &[KEY]);
         process.expect(&token, "PUT tenants/acme/sources/gh", &source("a"), 201);
         assert_eq!(process.send(ADMIN, "PUT plugins/x", &[], "1").status, 201);
-        assert_eq!(store.execute("SELECT version FROM {schema_versions} WHERE works_from = 1").len(), 3);
+        assert_eq!(store.execute("SELECT version FROM {schema_versions} WHERE works_from = 1").len(), 4);
     }
 
     fn a_store_of_version_2_is_upgraded(site) {
         let token = site.start().tenant("acme");
+        identity::remove_id(&site.store());
         for sql in ["DROP TABLE {sessions}", "DELETE FROM {schema_versions} WHERE version = 3"] {
             ControlStore::open_existing(&site.location).unwrap().unwrap().execute(sql);
         }
-        site.start().expect(&token, "POST tenants/acme/portal-links", &json!({}), 201);
+        site.start_with("upgraded", &[KEY]).expect(&token, "POST tenants/acme/portal-links", &json!({}), 201);
     }
 }
 

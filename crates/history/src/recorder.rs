@@ -55,6 +55,9 @@ struct Shared {
     wake: Condvar,
     progress: watch::Sender<Progress>,
     metrics: RecorderMetrics,
+    /// Whether the writer has opened the store. It then does not create it again in PostgreSQL, so that it can be restored.
+    has_opened: AtomicBool,
+    awaits_restore: AtomicBool,
     outage: OutageLog,
     clock: SharedClock,
 }
@@ -131,6 +134,8 @@ impl Recorder {
                 wake: Condvar::new(),
                 progress: watch::Sender::default(),
                 metrics,
+                has_opened: AtomicBool::new(false),
+                awaits_restore: AtomicBool::new(false),
                 outage: OutageLog::new(Arc::clone(&clock)),
                 clock,
             }),
@@ -161,6 +166,14 @@ impl Recorder {
             self.0.rejections.limit(retention);
         }
         self.set_target(settings.map(|settings| (settings.location, Some(settings.retention))));
+    }
+
+    /// Sets whether a missing store in PostgreSQL must be left to a restore. It is created when that wait ends.
+    pub fn await_restore(&self, waits: bool) {
+        let shared = &self.0.shared;
+        if shared.awaits_restore.swap(waits, Relaxed) && !waits {
+            shared.has_opened.store(false, Relaxed);
+        }
     }
 
     /// Records to an existing store without creating anything in it. This is for commands, which may run as another user.

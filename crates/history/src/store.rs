@@ -72,6 +72,16 @@ impl HistoryStore {
         Ok(store)
     }
 
+    /// Like [`Self::create`], but returns `None` instead of creating a store.
+    pub(crate) fn reopen(location: &Location) -> Result<Option<Self>> {
+        let mut store = Self::connect(location, false, RECORDER_TIMEOUT)?;
+        match store.read_version(Access::Read)? {
+            0 => Ok(None),
+            UPGRADE_VERSION.. => Ok(Some(store)),
+            _ => Self::create(location).map(Some),
+        }
+    }
+
     /// Checks that a recorder could use the store, without creating it.
     pub fn check(location: &Location) -> Result<()> {
         let mut store = Self::connect(location, false, RECORDER_TIMEOUT)?;

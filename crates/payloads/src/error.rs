@@ -1,5 +1,7 @@
 //! The errors of the payload store.
 
+const RESTORE_HINT: &str = "\nhint: restore its previous version in S3, or run `hookgate restore DIR --only payloads --force`";
+
 /// The reason why an object could not be stored or read. Only [`Self::Unavailable`] is worth retrying.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PayloadError {
@@ -14,10 +16,10 @@ pub enum PayloadError {
         cause: String,
     },
     /// The object with this key does not exist.
-    #[error("the object {0} is missing from the payload store")]
+    #[error("the object {0} is missing from the payload store{RESTORE_HINT}")]
     Missing(String),
     /// The object with this key has been changed.
-    #[error("the object {0} does not match its digest")]
+    #[error("the object {0} does not match its digest{RESTORE_HINT}")]
     Altered(String),
     /// A pointer or a key names something that the gateway would not have written to this store.
     #[error(

@@ -13,6 +13,13 @@ use crate::error::{Result, SqlError};
 use crate::location::Connect;
 use crate::value::{Row, Value};
 
+/// Returns a row for each table that `pg_restore` has not finished, because it adds the primary keys after the data. The
+/// parameters are a schema, and a regular expression for the names of the tables.
+pub const UNFINISHED_TABLES: &str = "
+    SELECT 1::bigint FROM pg_class JOIN pg_namespace ON pg_namespace.oid = relnamespace
+    WHERE nspname = $1 AND relkind = 'r' AND relname ~ ('^(' || $2 || ')$')
+        AND NOT EXISTS (SELECT FROM pg_index WHERE indrelid = pg_class.oid AND indisprimary)";
+
 /// A statement's parameter, with its type.
 pub type Parameter<'a> = (Box<dyn ToSql + Sync + 'a>, Type);
 
@@ -152,6 +159,12 @@ impl PostgresConnection {
         Ok(!self
             .query(sql.into(), &[schema.into(), table.into()])?
             .is_empty())
+    }
+
+    /// Returns whether there are [`UNFINISHED_TABLES`].
+    pub fn is_being_restored(&self, schema: &str, tables: &str) -> Result<bool> {
+        let unfinished = self.query(UNFINISHED_TABLES.into(), &[schema.into(), tables.into()])?;
+        Ok(!unfinished.is_empty())
     }
 
     /// Fails if the role could not create tables in a schema, which need not exist.

@@ -39,6 +39,8 @@ pub enum LostStore {
     Queue,
     /// The parking store, with its backlogs, parked events and pauses
     Parking,
+    /// The control store, with the tenants, tokens and uploaded plugins of the management API
+    Control,
 }
 
 pub(super) fn run(command: &StoresCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
@@ -64,6 +66,7 @@ fn accept_loss(
     let changes = match store {
         LostStore::Queue => stores::accept_queue_loss(settings, &pair)?,
         LostStore::Parking => stores::accept_parking_loss(&pair)?,
+        LostStore::Control => super::control_store::accept_loss(&loaded)?,
     };
     if changes.is_empty() {
         writeln!(out, "there is no loss of this store to accept")?;

@@ -261,6 +261,9 @@ pub(super) fn destinations(
 pub(super) fn migrate(command: &MigrateCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
     let configured = |is_revert| {
         let (loaded, mut fetched) = command.file.running()?;
+        if let Some(loss) = super::control_store::known_loss(&loaded) {
+            return Err((FAILED, format!("error: nothing was migrated: {loss}")));
+        }
         let sections = &loaded.settings.worker.sections;
         fetched.fetch_secrets(&loaded.settings, &sections.database_references());
         expect_parking(&loaded, &fetched)?;

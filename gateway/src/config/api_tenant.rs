@@ -9,8 +9,9 @@ use hookgate_config::document::Document;
 use hookgate_config::watch::read_regular;
 use hookgate_consumer::hosted::preview::{Audience, Previewer};
 use hookgate_consumer::hosted::{TenantPlan, tables};
-use hookgate_control::{ControlSettings, RouteCoverage, TenantConfig};
+use hookgate_control::{ControlSettings, Location, RouteCoverage, TenantConfig};
 
+use super::aws_environment::AwsEnvironment;
 use super::problem::Problems;
 use super::secret::{Environment, ProcessEnvironment};
 use super::settings::SourceSettings;
@@ -58,6 +59,25 @@ impl LoadedConfig {
             api.read(database, environment, &mut problems)
         });
         (control, self.located(problems))
+    }
+
+    /// Returns the location of the control store, if the API is on. Fetches only the secrets of its database.
+    pub(crate) fn control_location(&self) -> Result<Option<Location>, Problems> {
+        let Some(api) = &self.settings.api else {
+            return Ok(None);
+        };
+        let fetched = AwsEnvironment::secrets_of(&self.settings, &api.database_secrets);
+        let database = self
+            .settings
+            .worker
+            .sections
+            .control_location(&fetched)
+            .map_err(|found| {
+                let mut problems = self.problems.none();
+                problems.add_all(found);
+                self.located(problems)
+            })?;
+        Ok(database.or_else(|| Some(Location::Directory(api.directory.clone()))))
     }
 
     /// Parses and validates a tenant as if the file had it.

@@ -4,6 +4,7 @@ pub(super) mod check;
 mod deletion;
 mod host;
 mod providers;
+pub(super) mod records;
 
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
@@ -13,6 +14,7 @@ use hookgate_consumer::hosted::ParkingHandle;
 use hookgate_control::{Api, ControlSettings, Follower, Host as _};
 use hookgate_plugin_host::Sandbox;
 use hookgate_process::clock::{Clock as _, SystemClock};
+use tokio::runtime::Runtime;
 use tokio::time::sleep;
 
 use super::backends::Backends;
@@ -20,9 +22,10 @@ use super::worker::WorkerHost;
 use super::{ActiveConfig, ServiceError};
 use crate::config::{Role, Severity};
 use crate::pipeline::Gateway;
-use crate::readiness::Readiness;
+use crate::readiness::{HealthProblems, Readiness};
 use crate::telemetry::target;
 use host::TenantHost;
+use records::ControlRecords;
 
 /// The interval at which problems are reported and deletions are continued.
 const TICK: Duration = Duration::from_secs(1);
@@ -34,6 +37,7 @@ pub(super) struct ApiService {
     pub console: Arc<Console>,
     pub follower: Follower,
     host: Arc<TenantHost>,
+    records: ControlRecords,
 }
 
 impl ApiService {
@@ -44,15 +48,21 @@ impl ApiService {
         sandbox: &Arc<Sandbox>,
         gateway: &Arc<Gateway<Backends>>,
         (worker, remote_parking): (&WorkerHost, Option<ParkingHandle>),
+        runtime: &Runtime,
     ) -> Result<Option<Arc<Self>>, ServiceError> {
         let settings = &active.loaded.settings;
         let Some((api, control)) = settings.api.as_ref().zip(control) else {
             return Ok(None);
         };
-        // Both roles may run in one directory.
+        let parking = worker
+            .slot
+            .get()
+            .map(ParkingHandle::of)
+            .or_else(|| remote_parking.clone());
+        let (records, expected) = runtime.block_on(ControlRecords::read(settings, parking));
         let snapshot = api.directory.join(match settings.role {
-            Role::Worker => "worker-snapshot.sqlite",
-            Role::All | Role::Gateway => "snapshot.sqlite",
+            Role::Worker => records::WORKER_SNAPSHOT,
+            Role::All | Role::Gateway => records::SNAPSHOT,
         });
         let host = Arc::new(TenantHost::new(
             Arc::clone(active),
@@ -69,6 +79,7 @@ impl ApiService {
         let follower = Follower::start(
             Arc::clone(&host) as _,
             snapshot,
+            expected,
             Arc::clone(&clock),
             metrics.clone(),
         );
@@ -85,6 +96,7 @@ impl ApiService {
             handler,
             follower,
             host,
+            records,
         })))
     }
 
@@ -137,14 +149,40 @@ impl ApiService {
         self.host.api_listener_url.get_or_init(|| api);
     }
 
-    /// Reports problems at `/readyz`, and finishes deletions. Never returns.
+    /// Passes the state of the control store to `/readyz` and the history.
+    pub fn report(&self, gateway: &Gateway<Backends>, readiness: &Readiness) {
+        let context = self.host.context.load();
+        let settings = &context.active.loaded.settings;
+        let mut all = self.follower.troubles();
+        let is_grave = settings.role != Role::Worker
+            && settings.sources.is_empty()
+            && !self.follower.has_loaded();
+        if is_grave {
+            all.push(
+                "this gateway has no sources until it has loaded the tenants of the management API"
+                    .into(),
+            );
+        }
+        readiness.control_trouble(HealthProblems { all, is_grave });
+        // The history is usually in the same database, where new tables would make a restore fail.
+        let is_shared = settings.api.as_ref().is_some_and(|api| api.is_shared);
+        gateway
+            .history
+            .await_restore(is_shared && self.follower.is_unreachable());
+    }
+
+    /// Reports problems, records the control store, and finishes deletions. Never returns.
     pub async fn watch(&self, gateway: &Gateway<Backends>, readiness: &Readiness) {
         let report = async {
             loop {
-                readiness.control_trouble(self.follower.troubles());
+                self.report(gateway, readiness);
                 sleep(TICK).await;
             }
         };
-        tokio::join!(report, deletion::run(self, gateway));
+        tokio::join!(
+            report,
+            deletion::run(self, gateway),
+            self.records.maintain(&self.follower)
+        );
     }
 }

@@ -167,7 +167,7 @@ pub fn check_role(file: &Path, reach: CheckScope, role: Role) -> Problems {
                 .collect(),
         );
         if let Some(control) = &parts.control {
-            found.add_all(api::check::problems(control));
+            found.add_all(api::check::all_problems(loaded, control));
             found.add_all(api::check::plugin_problems(
                 control,
                 &parts.registry,

@@ -66,9 +66,10 @@ impl ParkingHandle {
         }))
     }
 
-    /// Returns the recorded id of the control store.
+    /// Returns the recorded id of the control store. Fails if the table or schema does not exist.
     pub async fn control_id(&self) -> Result<Option<String>, ParkingError> {
-        Ok(self.identity().await?.control)
+        let settings = self.0.backlog_store().overview().await?.settings;
+        Ok(settings.and_then(|mut settings| settings.remove(CONTROL)))
     }
 
     /// Replaces the recorded id of the control store.

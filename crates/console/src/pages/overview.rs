@@ -262,7 +262,14 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
         };
         (backlogs, keys)
     };
-    let ((activity, health), (backlogs, keys)) = tokio::join!(history, parking);
+    // A tenant's page has already read the control store.
+    let control = async {
+        match visit.tenant {
+            Some(_) => None,
+            None => visit.get::<List<Tenant>>("/tenants?limit=1").await.err(),
+        }
+    };
+    let ((activity, health), (backlogs, keys), control) = tokio::join!(history, parking, control);
     let has_traffic = |Activity { total, .. }: &Activity| {
         total.accepted + total.duplicate + total.rejected + total.delivered + total.failed > 0
     };
@@ -277,7 +284,7 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
                 (notice("warn", &format!("this tenant is {}", tenant.state), Some("its events are not delivered")))
             }
             @if let Some(problem) = queue.as_ref().and_then(|queue| queue.disk_problem.as_ref()) { (notice("bad", problem, None)) }
-            @for problem in health.as_ref().err().into_iter().chain(keys.as_ref().err()) { (problem) }
+            @for problem in control.iter().chain(health.as_ref().err()).chain(keys.as_ref().err()) { (problem) }
             (advice)
             (attention(&visit, &health, &backlogs, &keys))
             @if let Ok(activity) = &activity { (gaps(&activity.gaps)) }

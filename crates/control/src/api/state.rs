@@ -69,7 +69,7 @@ impl ApiState {
             throttles: Throttles::new(Arc::clone(&clock)),
             outage: OutageLog::new(Arc::clone(&clock)),
             backlogs: Arc::new(BacklogCache::new(Arc::clone(&clock))),
-            control: Control::new(host, clock),
+            control: Control::new(host, clock, Arc::clone(&follower.guard)),
             follower,
             limits: OperationLimits::default(),
             plugin_lock: Mutex::default(),

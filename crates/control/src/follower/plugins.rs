@@ -8,7 +8,7 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use super::LOG_TARGET;
-use crate::error::Result;
+use crate::error::{ControlLoss, Result};
 use crate::host::Host;
 use crate::store::ControlStore;
 use crate::store::plugins::PluginVersion;
@@ -42,7 +42,10 @@ impl LoadTask {
                 .map(|()| None);
         }
         let read = |version: &PluginVersion| {
-            ControlStore::open(&self.host.settings().location)?.plugin_content(&version.digest)
+            let store = ControlStore::open_existing(&self.host.settings().location)?;
+            store
+                .ok_or(ControlLoss::Missing)?
+                .plugin_content(&version.digest)
         };
         let content = self.version.as_ref().map(read).transpose();
         let content = content.map_err(|error| error.to_string())?;

@@ -11,8 +11,9 @@ use hookgate_process::clock::SharedClock;
 use super::plugins::PluginReplica;
 use super::snapshot::Snapshot;
 use super::{Awaited, Deletion, FollowerStatus, LOG_TARGET};
-use crate::error::{ControlError, Result};
+use crate::error::{ControlError, ControlLoss, Result};
 use crate::host::{ControlSettings, Host, TenantChange};
+use crate::identity::ControlGuard;
 use crate::metrics::ControlMetrics;
 use crate::model::document::TenantDocument;
 use crate::model::state::TenantState;
@@ -28,6 +29,7 @@ pub(super) struct Replica {
     clock: SharedClock,
     metrics: ControlMetrics,
     status: Arc<FollowerStatus>,
+    guard: Arc<ControlGuard>,
     store: Option<ControlStore>,
     /// The error of the last check.
     error: Option<ControlError>,
@@ -64,11 +66,15 @@ impl Replica {
         clock: SharedClock,
         metrics: ControlMetrics,
         status: Arc<FollowerStatus>,
+        guard: Arc<ControlGuard>,
     ) -> Self {
         let settings = host.settings();
         let path = needs_snapshot(&settings).then(|| snapshot.clone());
         let mut snapshot = Snapshot::new(snapshot);
         let saved = path.as_ref().map(|_| snapshot.load()).unwrap_or_default();
+        if let Some(path) = &path {
+            guard.update(|expected| expected.add_snapshot(path));
+        }
         let mut replica = Self {
             plugins: PluginReplica::new(Arc::clone(&host), path),
             users: HashMap::new(),
@@ -79,6 +85,7 @@ impl Replica {
             clock,
             metrics,
             status,
+            guard,
             store: None,
             error: None,
             checked_at: Instant::now(),
@@ -121,6 +128,17 @@ impl Replica {
         self.pending.extend(self.rows.keys().cloned());
     }
 
+    /// Adds the parking store's record. Nothing is recorded again until the store has been compared with it.
+    pub fn add_parking_record(&self, record: Option<&str>) {
+        self.guard.record.send_replace(None);
+        self.guard.update(|expected| {
+            expected.awaits_parking = false;
+            if let Some(record) = record {
+                expected.add_record(record);
+            }
+        });
+    }
+
     /// Reads and applies the changes since the last check. Returns whether the store has answered.
     pub fn check(&mut self) -> bool {
         self.checked_at = Instant::now();
@@ -151,43 +169,73 @@ impl Replica {
                 .filter(|name| !self.plugins.is_busy() && !self.unreadable.contains_key(*name))
                 .cloned(),
         );
+        self.status
+            .has_loaded
+            .fetch_or(self.error.is_none() || !self.rows.is_empty(), SeqCst);
         self.error.is_none()
     }
 
     fn read_changes(&mut self, changed: &mut BTreeSet<String>) -> Result<()> {
+        let was_connected = self.store.is_some();
         let store = self
             .store
             .take()
-            .map_or_else(|| ControlStore::open(&self.settings.location), Ok)?;
-        let (head, mut plugins) = store.head()?;
-        if head.version == 0 && !self.rows.is_empty() {
-            return Err(ControlError::Emptied);
-        }
-        if head != self.head {
-            let (head, rows) = store.changes(self.head.version)?;
+            .map_or_else(|| self.guard.open(&self.settings.location), Ok)?;
+        let mut header = self.guard.verify(&store)?;
+        let mut is_restored = false;
+        if header.head != self.head {
+            let (head, rows) = self.read_rows(&store, self.head.version)?;
             self.take_rows(rows, changed);
             if head != self.head {
-                tracing::warn!(target: LOG_TARGET, "the control store was restored or replaced: reading all tenants again");
-                let (head, rows) = store.changes(0)?;
-                let kept: HashSet<_> = rows.iter().map(|row| row.name.as_str()).collect();
-                let removed: Vec<_> = self
-                    .rows
-                    .keys()
-                    .filter(|name| !kept.contains(name.as_str()))
-                    .cloned()
-                    .collect();
-                for name in removed {
-                    self.replace(&name, None);
-                    changed.insert(name);
-                }
-                self.take_rows(rows, changed);
-                self.head = head;
+                is_restored = true;
+                self.read_all(&store, changed)?;
             }
             // These tenants may name a plugin that was uploaded after the first reading.
-            plugins = store.head()?.1;
+            header = self.guard.verify(&store)?;
         }
-        self.plugins.follow(&store, plugins)?;
+        self.plugins.follow(&store, header.plugins)?;
+        // This comes after the reading, so that the intact tenants of a damaged file work.
+        if !was_connected {
+            store.check_integrity()?;
+        }
+        if store.is_used(&header)? {
+            is_restored |= self.guard.confirm(&header, &self.settings.location);
+            if needs_snapshot(&self.settings) {
+                self.snapshot.store_id = header.id;
+            }
+        }
+        if is_restored {
+            tracing::warn!(target: LOG_TARGET, "the control store was restored or replaced: its tenants are used, even if they are older");
+        }
         self.store = Some(store);
+        Ok(())
+    }
+
+    /// Like [`ControlStore::changes`], but fails if the store has been lost since it was verified.
+    fn read_rows(&self, store: &ControlStore, after: u64) -> Result<(Head, Vec<TenantRow>)> {
+        let changes = store.changes(after)?;
+        self.guard.verify(store).map(|_| changes)
+    }
+
+    /// Replaces all tenants with those of the store.
+    fn read_all(&mut self, store: &ControlStore, changed: &mut BTreeSet<String>) -> Result<()> {
+        let (head, rows) = self.read_rows(store, 0)?;
+        if rows.is_empty() && store.header()?.head.version > 0 {
+            return Err(ControlLoss::Incomplete.into());
+        }
+        let kept: HashSet<_> = rows.iter().map(|row| row.name.as_str()).collect();
+        let removed: Vec<_> = self
+            .rows
+            .keys()
+            .filter(|name| !kept.contains(name.as_str()))
+            .cloned()
+            .collect();
+        for name in removed {
+            self.replace(&name, None);
+            changed.insert(name);
+        }
+        self.take_rows(rows, changed);
+        self.head = head;
         Ok(())
     }
 
@@ -203,6 +251,12 @@ impl Replica {
 
     fn replace(&mut self, name: &str, row: Option<TenantRow>) {
         let before = self.rows.remove(name);
+        if before.is_some() != row.is_some() {
+            self.guard.update(|expected| match row {
+                Some(_) => expected.tenants.insert(name.to_owned()),
+                None => expected.tenants.remove(name),
+            });
+        }
         let [(was_live, old), (is_live, new)] = [&before, &row].map(|row| {
             row.as_ref()
                 .map_or((false, 0), |row| (!row.state.is_deleted(), row.version))
@@ -318,6 +372,8 @@ impl Replica {
     /// Writes the snapshot, and reports the state in the metrics, the log and [`FollowerStatus`].
     pub fn save(&mut self) {
         self.snapshot.save(&self.rows);
+        let is_lost = matches!(self.error, Some(ControlError::Lost(_)));
+        self.metrics.lost.set(is_lost.into());
         self.metrics.unreachable.set(self.error.is_some().into());
         self.metrics
             .snapshot_stale

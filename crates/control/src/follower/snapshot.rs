@@ -7,11 +7,15 @@ use std::path::PathBuf;
 use super::LOG_TARGET;
 use crate::error::{ControlError, Result};
 use crate::store::ControlStore;
+use crate::store::identity::ControlId;
 use crate::store::tenants::TenantRow;
 
 pub(super) struct Snapshot {
     path: PathBuf,
     file: Option<ControlStore>,
+    /// The id of the store that the tenants are from.
+    pub store_id: ControlId,
+    saved_id: ControlId,
     /// The tenants that have changed since the last write.
     pub unsaved: HashSet<String>,
     /// The error of the last write.
@@ -23,6 +27,8 @@ impl Snapshot {
         Self {
             path,
             file: None,
+            store_id: ControlId::default(),
+            saved_id: ControlId::default(),
             unsaved: HashSet::new(),
             error: None,
         }
@@ -36,10 +42,20 @@ impl Snapshot {
 
     /// Returns the saved tenants. An unreadable file is removed, so that a new one can be written.
     pub fn load(&mut self) -> Vec<TenantRow> {
-        match self.open().and_then(|file| file.changes(0)) {
-            Ok((_, rows)) => rows,
+        match self
+            .open()
+            .and_then(|file| Ok((file.header()?.id, file.changes(0)?.1)))
+        {
+            Ok((id, rows)) => {
+                self.store_id.clone_from(&id);
+                self.saved_id = id;
+                rows
+            }
             Err(error) => {
                 let path = self.path.display().to_string();
+                // A hint would be about the store itself.
+                let error = error.to_string();
+                let error = error.lines().next().unwrap_or_default();
                 tracing::warn!(target: LOG_TARGET, %error, path, "the snapshot of the control store cannot be read");
                 for suffix in ["-wal", "-shm", ""] {
                     let _ = std::fs::remove_file(format!("{path}{suffix}"));
@@ -51,15 +67,17 @@ impl Snapshot {
 
     /// Writes the tenants that have changed.
     pub fn save(&mut self, rows: &HashMap<String, TenantRow>) {
-        if self.unsaved.is_empty() {
+        if self.unsaved.is_empty() && self.store_id == self.saved_id {
             return;
         }
         let saved = self.open().and_then(|file| {
             file.copy_tenants(
+                &self.store_id,
                 self.unsaved
                     .iter()
                     .map(|name| (name.as_str(), rows.get(name))),
             )?;
+            self.saved_id.clone_from(&self.store_id);
             Ok(file)
         });
         match saved {

@@ -1,5 +1,6 @@
 //! A connection to either database. In a statement, `{tenants}` stands for that table and `{text}` for the type of text.
 
+use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::time::Duration;
 
@@ -22,7 +23,8 @@ const SQLITE_SETTINGS: &str =
 
 /// A blocking connection. Dropping it rolls back its transaction.
 pub(super) enum Database {
-    Sqlite(Connection),
+    /// The connection, and the inode of its file.
+    Sqlite(Connection, u64),
     /// The connection, and the name of the schema.
     Postgres(Box<PostgresConnection>, String),
 }
@@ -34,12 +36,38 @@ impl Database {
         create_private_directory(directory).map_err(ControlError::at(directory))?;
         sqlite::create_private_file(path).map_err(ControlError::at(path))?;
         let database = Self::open_file(path)?;
-        database.batch(SQLITE_SETTINGS)?;
+        database.apply_settings()?;
         Ok(database)
     }
 
     pub fn open_file(path: &Path) -> Result<Self> {
-        Ok(Self::Sqlite(sqlite::open(path, TIMEOUT)?))
+        let inode = path.metadata().map_err(ControlError::at(path))?.ino();
+        Ok(Self::Sqlite(sqlite::open(path, TIMEOUT)?, inode))
+    }
+
+    pub fn apply_settings(&self) -> Result<()> {
+        match self {
+            Self::Sqlite(..) => self.batch(SQLITE_SETTINGS),
+            Self::Postgres(..) => Ok(()),
+        }
+    }
+
+    pub fn has_moved(&self) -> bool {
+        match self {
+            Self::Sqlite(connection, inode) => connection.path().is_some_and(|path| {
+                !std::fs::metadata(path).is_ok_and(|file| file.ino() == *inode)
+            }),
+            Self::Postgres(..) => false,
+        }
+    }
+
+    pub fn is_being_restored(&self) -> Result<bool> {
+        const TABLES: &str =
+            "audit|head|plugin_parts|plugins|schema_versions|sessions|tenants|tokens";
+        match self {
+            Self::Sqlite(..) => Ok(false),
+            Self::Postgres(connection, schema) => Ok(connection.is_being_restored(schema, TABLES)?),
+        }
     }
 
     pub fn connect(connect: &Connect, schema: &str) -> Result<Self> {
@@ -51,7 +79,7 @@ impl Database {
 
     fn translate(&self, sql: &str) -> String {
         match self {
-            Self::Sqlite(_) => expand(sql, str::to_owned).replace('$', "?"),
+            Self::Sqlite(..) => expand(sql, str::to_owned).replace('$', "?"),
             Self::Postgres(_, schema) => expand(sql, |name| match name {
                 "text" => "TEXT COLLATE \"C\"".into(),
                 table => format!("\"{schema}\".{table}"),
@@ -61,14 +89,14 @@ impl Database {
 
     pub fn batch(&self, sql: &str) -> Result<()> {
         match self {
-            Self::Sqlite(connection) => Ok(connection.execute_batch(&self.translate(sql))?),
+            Self::Sqlite(connection, _) => Ok(connection.execute_batch(&self.translate(sql))?),
             Self::Postgres(connection, _) => Ok(connection.batch(&self.translate(sql))?),
         }
     }
 
     pub fn query(&self, sql: &str, parameters: &[Value]) -> Result<Vec<Row>> {
         Ok(match self {
-            Self::Sqlite(connection) => {
+            Self::Sqlite(connection, _) => {
                 sqlite::query(connection, &self.translate(sql), parameters)?
             }
             Self::Postgres(connection, _) => connection.query(self.translate(sql), parameters)?,
@@ -78,7 +106,7 @@ impl Database {
     /// Runs a transaction during which no other one writes.
     pub fn write<T>(&self, work: impl FnOnce() -> Result<T>) -> Result<T> {
         match self {
-            Self::Sqlite(connection) => connection.execute_batch("BEGIN IMMEDIATE")?,
+            Self::Sqlite(connection, _) => connection.execute_batch("BEGIN IMMEDIATE")?,
             Self::Postgres(connection, schema) => {
                 connection.begin(&format!(
                     "SELECT pg_advisory_xact_lock({LOCK}, hashtext('{schema}'))"
@@ -91,7 +119,7 @@ impl Database {
 
     pub fn has_tables(&self) -> Result<bool> {
         match self {
-            Self::Sqlite(_) => Ok(!self
+            Self::Sqlite(..) => Ok(!self
                 .query(
                     "SELECT 1 FROM sqlite_schema WHERE name = 'schema_versions'",
                     &[],
@@ -106,7 +134,7 @@ impl Database {
     /// Fails if this process could not create the tables.
     pub fn check_privileges(&self) -> Result<()> {
         match self {
-            Self::Sqlite(_) => Ok(()),
+            Self::Sqlite(..) => Ok(()),
             Self::Postgres(connection, schema) => Ok(connection.check_privileges(schema)?),
         }
     }

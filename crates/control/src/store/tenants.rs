@@ -10,6 +10,7 @@ use zeroize::Zeroizing;
 
 use super::ControlStore;
 use super::audit::AuditRecord;
+use super::identity::ControlId;
 use crate::error::{ControlError, Result};
 use crate::keys::Keyring;
 use crate::model::document::{TenantConfig, TenantDocument};
@@ -37,7 +38,7 @@ impl Head {
         self.version = self.version.max(after);
     }
 
-    fn of(row: &Row, column: usize) -> Result<Self> {
+    pub(super) fn of(row: &Row, column: usize) -> Result<Self> {
         Ok(Self {
             version: row.unsigned(column)?,
             checksum: row.int(column + 1)?,
@@ -116,11 +117,14 @@ impl TenantRow {
 impl ControlStore {
     /// Returns the head, and a number that changes with the plugins.
     pub(crate) fn head(&self) -> Result<(Head, u64)> {
-        let rows = self
-            .database
-            .query("SELECT version, checksum, plugins FROM {head}", &[])?;
-        let row = rows.first().ok_or(ControlError::Damaged)?;
-        Ok((Head::of(row, 0)?, row.unsigned(2)?))
+        self.header().map(|header| (header.head, header.plugins))
+    }
+
+    pub(super) fn put_head(&self, head: Head) -> Result<()> {
+        let sql = "UPDATE {head} SET version = $1, checksum = $2";
+        self.database
+            .query(sql, &row![head.version, head.checksum].0)
+            .map(drop)
     }
 
     /// Returns the tenants that have changed after a version, and the head at the same instant. Without such a tenant, the
@@ -229,10 +233,7 @@ impl ControlStore {
                 written += 1;
             }
             if written > 0 {
-                self.database.query(
-                    "UPDATE {head} SET version = $1, checksum = $2",
-                    &row![head.version, head.checksum].0,
-                )?;
+                self.put_head(head)?;
                 self.add_audit(audit)?;
             }
             Ok(written)
@@ -255,9 +256,12 @@ impl ControlStore {
     /// Writes tenants to a snapshot with their versions, and removes those that have no row.
     pub(crate) fn copy_tenants<'a>(
         &self,
+        store_id: &ControlId,
         tenants: impl Iterator<Item = (&'a str, Option<&'a TenantRow>)>,
     ) -> Result<()> {
         self.database.write(|| {
+            self.database
+                .query("UPDATE {head} SET store_id = $1", &row![&*store_id.0].0)?;
             for (name, row) in tenants {
                 match row {
                     Some(row) => self.upsert(row, row.version)?,

@@ -44,8 +44,18 @@ fn in_scope<T>(scope: Scope, result: std::result::Result<T, SqlError>) -> Result
 impl Postgres {
     /// Connects. `timeout` applies to each call.
     pub fn open(connect: &Connect, schema: &str, timeout: Duration) -> Result<Self> {
+        let connection = PostgresConnection::open(connect, timeout)?;
+        let tables = format!(
+            "{}|({})_[0-9]+",
+            CATALOG_TABLES.join("|"),
+            PARTITION_TABLES.join("|")
+        );
+        if connection.is_being_restored(schema, &tables)? {
+            let what = "the history has not been restored completely\nhint: wait for `pg_restore`, or repeat it";
+            return Err(HistoryError::Postgres(what.into()));
+        }
         Ok(Self {
-            connection: PostgresConnection::open(connect, timeout)?,
+            connection,
             schema: schema.to_owned(),
         })
     }

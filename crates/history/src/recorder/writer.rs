@@ -1,14 +1,15 @@
 //! The thread that writes the buffered records and the counts, stores gaps, and maintains the partitions.
 
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, PoisonError};
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use super::buffer::{Batch, Change, Target};
 use super::{FLUSH_TIMEOUT, Shared};
 use crate::activity::Tally;
-use crate::error::Result;
+use crate::error::{HistoryError, Result};
 use crate::record::Record;
-use crate::settings::Retention;
+use crate::settings::{Location, Retention};
 use crate::store::HistoryStore;
 
 /// How long records wait for more, unless somebody waits for them.
@@ -146,6 +147,7 @@ impl Writer {
                     tracing::warn!("{warning}");
                 }
                 (self.target, self.store) = (target, None);
+                shared.has_opened.store(false, Relaxed);
             }
             let (was_open, attempt_began) = (self.store.is_some(), Instant::now());
             let error = match self.write(batch) {
@@ -198,9 +200,10 @@ impl Writer {
         };
         let store = match (&mut self.store, retention) {
             (Some(store), _) => store,
-            (closed, Some(_)) => closed.insert(HistoryStore::create(location)?),
+            (closed, Some(_)) => closed.insert(open_for_recording(shared, location)?),
             (closed, None) => closed.insert(HistoryStore::open(location)?),
         };
+        shared.has_opened.store(true, Relaxed);
         if let Some(retention) = retention
             .filter(|retention| is_due || self.written_bytes >= retention.partition_size() / 4)
         {
@@ -222,6 +225,19 @@ impl Writer {
         shared.metrics.written.inc_by(batch.records.len() as u64);
         Ok(())
     }
+}
+
+fn open_for_recording(shared: &Shared, location: &Location) -> Result<HistoryStore> {
+    let is_expected = shared.has_opened.load(Relaxed) || shared.awaits_restore.load(Relaxed);
+    if !is_expected || location.directory().is_some() {
+        return HistoryStore::create(location);
+    }
+    HistoryStore::reopen(location)?.ok_or_else(|| {
+        HistoryError::Postgres(format!(
+            "the history in {location} is missing\n\
+             hint: restore it with `pg_restore`; for an empty history, restart a process once any control store works"
+        ))
+    })
 }
 
 /// Describes the events that a change of the retention deletes, if there can be any.

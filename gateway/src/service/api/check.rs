@@ -3,19 +3,34 @@
 use data_encoding::HEXLOWER;
 use hookgate_control::{ControlError, ControlSettings, ControlStore, PluginVersion};
 
-use crate::config::Problem;
+use super::records::expected_control_store;
 use crate::config::problem::KeyPath;
+use crate::config::{LoadedConfig, Problem};
 use crate::providers::registry::{PinnedDigests, Registry};
 
 /// Returns the problems with the store, and with its tenants' names and keys. This function blocks.
 pub(in crate::service) fn problems(control: &ControlSettings) -> Vec<Problem> {
-    inspect(control).unwrap_or_else(|error| {
-        // This is only a warning, because a gateway starts without its store.
-        vec![Problem::warning(
-            KeyPath::new(&["api"]),
-            format!("the control store cannot be used: {error}"),
-        )]
-    })
+    inspect(control).unwrap_or_else(|error| unusable(&error))
+}
+
+/// Like [`problems`], but first compares the store with its records.
+pub(in crate::service) fn all_problems(
+    loaded: &LoadedConfig,
+    control: &ControlSettings,
+) -> Vec<Problem> {
+    match expected_control_store(loaded).map(|expected| expected.check(&control.location)) {
+        Ok(Ok(())) => problems(control),
+        Ok(Err(error)) => unusable(&error),
+        Err(error) => unusable(&error),
+    }
+}
+
+/// Returns only a warning, because a gateway starts without its store.
+fn unusable(error: &dyn std::error::Error) -> Vec<Problem> {
+    vec![Problem::warning(
+        KeyPath::new(&["api"]),
+        format!("the control store cannot be used: {error}"),
+    )]
 }
 
 /// Returns the uploaded plugins that the configuration keeps from being used. This function blocks.

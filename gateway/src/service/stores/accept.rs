@@ -42,6 +42,10 @@ pub(crate) fn accept_queue_loss(
             && let Some(found) = pair.read(&store, false).await?
             && found.mismatch() == Some(StoreMismatch::OtherQueue)
         {
+            // A foreign store also records a foreign control store.
+            QueueIdentity::update(directory, |queue| {
+                queue.control.clone_from(&found.parking.control);
+            })?;
             changes.push(reassign(pair, &store, &found).await?);
         }
         Ok(changes)
@@ -71,6 +75,13 @@ pub(crate) fn accept_parking_loss(pair: &StorePair) -> Result<Vec<String>, Ident
                     .mismatch()
                     .is_some_and(|kind| kind != StoreMismatch::QueueLost) =>
             {
+                if let Some(control) = found
+                    .queue
+                    .as_ref()
+                    .and_then(|queue| queue.control.as_ref())
+                {
+                    store.set_control_id(control).await?;
+                }
                 Ok(vec![reassign(pair, &store, &found).await?])
             }
             _ => Ok(Vec::new()),

@@ -4,11 +4,13 @@ mod commands;
 mod configuration;
 mod console;
 mod fleet;
+mod lost_control;
 mod operations;
 mod plugins;
 mod route_preview;
 mod schema;
 mod states;
+mod store_faults;
 mod unmatched;
 
 use std::net::SocketAddr;

@@ -1,0 +1,162 @@
+//! Tests that a missing, emptied or foreign store is not used until it is restored or its loss is accepted.
+
+use super::*;
+
+/// Turns a store into one of release 0.3.0, in one transaction.
+pub(super) fn remove_id(store: &ControlStore) {
+    store.execute("BEGIN");
+    store.execute("DELETE FROM {schema_versions} WHERE version = 4");
+    for column in ["store_id", "replaces", "replaces_before"] {
+        store.execute(&format!("ALTER TABLE {{head}} DROP COLUMN {column}"));
+    }
+    store.execute("COMMIT");
+}
+
+impl Site {
+    fn remove_store(&self) {
+        match &self.location {
+            Location::Directory(directory) => {
+                let aside = directory.with_extension(fastrand::u64(..).to_string());
+                std::fs::rename(directory, aside).unwrap();
+            }
+            Location::Postgres { schema, .. } => {
+                self.store()
+                    .execute(&format!("DROP SCHEMA {schema} CASCADE"));
+            }
+        }
+    }
+
+    /// Creates a store of release 0.3.0 with one tenant.
+    fn create_without_id(&self, tenant: &str) {
+        let store = self.store();
+        let now = self.clock.wall_ms();
+        store.execute(&format!(
+            "INSERT INTO {{tenants}} VALUES ('{tenant}', {now}, 'deleted', 0, 0, '', '')"
+        ));
+        store.execute(&format!("UPDATE {{head}} SET version = {now}"));
+        remove_id(&store);
+    }
+
+    fn loss(&self, expected: &ExpectedStore) -> Option<ControlLoss> {
+        match expected.check(&self.location).err()? {
+            ControlError::Lost(loss) => Some(loss),
+            error => panic!("{error}"),
+        }
+    }
+
+    fn accept_loss(&self, expected: &ExpectedStore) -> Option<usize> {
+        let accepted = expected.accept_loss(&self.location, self.clock.wall_ms());
+        accepted.unwrap().map(|store| store.tenants)
+    }
+}
+
+impl Process {
+    fn record(&self) -> Option<String> {
+        assert!(self.refresh(""));
+        self.follower.record().borrow().clone()
+    }
+
+    fn expected(&self) -> ExpectedStore {
+        let mut expected = ExpectedStore::default();
+        expected.add_record(&self.record().unwrap());
+        expected
+    }
+
+    #[track_caller]
+    fn assert_lost(&self, loss: ControlLoss) {
+        assert_eq!(
+            self.admin("PUT tenants/new", &json!({}), 503)["detail"],
+            loss.to_string()
+        );
+        assert!(!self.refresh("unknown") && self.applied("acme").is_some());
+        assert_eq!(self.metrics.lost.get(), 1);
+    }
+}
+
+contract! {
+    fn a_missing_store_is_created_only_when_its_loss_is_accepted(site) {
+        let process = site.start();
+        assert_eq!(process.record(), None);
+        process.tenant("acme");
+        let expected = process.expected();
+        assert_eq!(site.accept_loss(&expected), None);
+        site.remove_store();
+        process.assert_lost(ControlLoss::Missing);
+        let new = site.start_expecting("new", &[KEY], expected.clone());
+        assert!(!new.follower.has_loaded());
+        assert!(ControlStore::open_existing(&site.location).unwrap().is_none());
+
+        assert_eq!(site.accept_loss(&expected), Some(0));
+        assert_eq!(process.record(), new.record());
+        assert!(process.applied("acme").is_none() && new.follower.has_loaded());
+        assert_eq!(column(&process.get("audit"), "action"), ["accept-loss"]);
+        process.tenant("acme");
+        site.remove_store();
+        process.assert_lost(ControlLoss::Missing);
+    }
+
+    fn a_foreign_store_is_used_only_when_the_loss_is_accepted(site) {
+        let process = site.start();
+        process.tenant("acme");
+        site.remove_store();
+        let stranger = site.start_with("stranger", &[KEY]);
+        process.assert_lost(ControlLoss::Empty);
+        site.clock.advance(HOUR);
+        stranger.tenant("other");
+        process.assert_lost(ControlLoss::Foreign);
+        // The command runs on a machine without records.
+        assert_eq!(site.accept_loss(&ExpectedStore::default()), Some(1));
+        assert!(process.applied("acme").is_none() && process.applied("other").is_some());
+        assert_eq!(process.record(), stranger.record());
+    }
+
+    fn a_store_that_has_lost_rows_rejects_writes(site) {
+        let process = site.start();
+        process.tenant("acme");
+        for (sql, left) in [("UPDATE {head} SET version = 0", 1), ("DELETE FROM {head}", 1), ("DELETE FROM {tenants}", 0)] {
+            let expected = process.expected();
+            site.store().execute(sql);
+            process.assert_lost(ControlLoss::Incomplete);
+            assert_eq!(site.accept_loss(&expected), Some(left));
+        }
+        process.tenant("new");
+    }
+
+    fn concurrent_starts_give_a_store_one_id(site) {
+        site.create_without_id("old");
+        let records = std::thread::scope(|scope| {
+            let threads = ["a", "b", "c"].map(|name| scope.spawn(move || site.start_with(name, &[KEY]).record().unwrap()));
+            threads.map(|thread| thread.join().unwrap())
+        });
+        assert_eq!(BTreeSet::from(records).len(), 1);
+    }
+
+    fn a_store_without_an_id_is_used_only_if_it_is_an_earlier_copy(site) {
+        site.create_without_id("old");
+        let process = site.start();
+        let record = process.record();
+        let expected = process.expected();
+        remove_id(&site.store());
+        assert_eq!(process.record(), record);
+
+        // A process without records has found the copy first.
+        let now = site.clock.wall_ms();
+        site.store().execute(&format!("UPDATE {{head}} SET store_id = 'other-{}-{now}'", now + 1));
+        assert_ne!(process.record(), record);
+
+        // Release 0.3.0 creates a missing store again, and accepts a sign-up.
+        site.remove_store();
+        site.clock.advance(HOUR);
+        site.create_without_id("old");
+        assert_eq!(site.loss(&expected), Some(ControlLoss::Foreign));
+        assert!(!process.refresh("unknown"));
+    }
+
+    fn a_late_record_of_the_parking_store_is_compared_before_it_is_replaced(site) {
+        let process = site.start();
+        process.tenant("acme");
+        process.runtime.block_on(process.follower.add_parking_record(Some("another".into())));
+        process.assert_lost(ControlLoss::Foreign);
+        assert_eq!(*process.follower.record().borrow(), None);
+    }
+}

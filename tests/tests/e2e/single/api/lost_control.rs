@@ -1,0 +1,173 @@
+//! Follows the runbook's section on a lost control store in PostgreSQL, while the processes run.
+
+use hookgate_backends::postgres::{self, Postgres, Sql};
+use tokio::process::Command;
+
+use super::*;
+
+const RUNBOOK: &str = include_str!("../../../../../docs/operations/runbook.md");
+
+/// Runs the only command of the section that contains `words`.
+async fn follow_runbook(site: &Site, database: &Sql, words: &str) {
+    let (_, rest) = RUNBOOK
+        .split_once("\n## The control store is lost\n")
+        .unwrap();
+    let commands = world::blocks(rest.split("\n## ").next().unwrap(), "sh").concat();
+    assert_eq!(commands.lines().count(), 4, "each command needs a test");
+    let command = commands.lines().find(|line| line.contains(words)).unwrap();
+    let programs = [
+        postgres::program("pg_dump").unwrap(),
+        gateway::built("hookgate"),
+    ];
+    let path = std::env::join_paths(programs.iter().filter_map(|program| program.parent()));
+    let output = Command::new("/bin/sh")
+        .args(["-c", command])
+        .current_dir(site.path())
+        .env("PATH", path.unwrap())
+        .env("DATABASE_URL", &database.url)
+        .output()
+        .await
+        .unwrap();
+    assert!(output.status.success(), "{command}: {output:?}");
+}
+
+async fn replace_with_empty(Sql { name, .. }: &Sql) -> Sql {
+    let server = Postgres::shared().connect("postgres").await.unwrap();
+    server
+        .ask(&format!("DROP DATABASE {name} WITH (FORCE)"))
+        .await;
+    server.ask(&format!("CREATE DATABASE {name}")).await;
+    Postgres::shared().connect(name).await.unwrap()
+}
+
+async fn reports(gateway: &Gateway, text: &str) {
+    until(text, async || page(gateway, "/readyz").await.contains(text)).await;
+}
+
+async fn recovers(gateway: &Gateway) {
+    until("unknown sources get 404", async || {
+        status(gateway, "nobody/orders", SECRET, "a").await == 404
+    })
+    .await;
+    reports(gateway, "\"ready\":true").await;
+}
+
+async fn console_overview(gateway: &Gateway) -> String {
+    let request = Signed {
+        method: "GET".into(),
+        target: "/console".into(),
+        headers: vec![("x-user".into(), "ann".into())],
+        body: Vec::new().into(),
+    };
+    let answer = Connection::to(gateway.api.unwrap()).deliver(&request).await;
+    String::from_utf8_lossy(&answer.unwrap().body).into()
+}
+
+#[tokio::test]
+async fn a_database_with_all_stores_is_restored_while_processes_run() {
+    let application = Application::start().await;
+    let database = Postgres::shared().database().await.unwrap();
+    let sections =
+        shared(&database.url) + "[history]\ndatabase = 'main'\n[parking]\ndatabase = 'main'\n";
+    let site = site_with(&format!("{sections}[worker]\nvisibility = '3s'\n"));
+    site.run("migrate", 0).await;
+    let gateway = site.serve().await;
+    Client::of(&gateway).onboard("acme", &application).await;
+    send(&gateway, "acme", "a1").await;
+    site.finds("--state delivered", &["a1"]).await;
+    emptied(&gateway).await;
+    follow_runbook(&site, &database, "pg_dump").await;
+
+    let database = replace_with_empty(&database).await;
+    reports(&gateway, "the control store is missing").await;
+    send(&gateway, "acme", "a2").await;
+    site.logs("the history cannot be written").await;
+    assert_contains(&site.run("migrate", 1).await, "nothing was migrated");
+    let new_site = site_with(&format!("destinations = false\n{sections}"));
+    let new = new_site.serve().await;
+    assert_contains(&page(&new, "/readyz").await, "\"ready\":false");
+    assert_eq!(status(&new, "acme/orders", SECRET, "b").await, 503);
+    Client::of(&new)
+        .expect("PUT tenants/new", json!({}), 503)
+        .await;
+    new_site.logs("the history cannot be written").await;
+
+    follow_runbook(&site, &database, "pg_restore --single-transaction --dbname").await;
+    recovers(&gateway).await;
+    recovers(&new).await;
+    application.receives(&["acme a1", "acme a2"]).await;
+    site.finds("--state delivered", &["a1", "a2"]).await;
+
+    // This is the state of the tables in the middle of a restore without a transaction.
+    for table in [
+        "hookgate.backlog_events",
+        "hookgate_history.gaps",
+        "hookgate_control.tokens",
+    ] {
+        let (_, name) = table.split_once('.').unwrap();
+        database
+            .ask(&format!("ALTER TABLE {table} DROP CONSTRAINT {name}_pkey"))
+            .await;
+    }
+    for command in [
+        "parked list",
+        "history search",
+        "stores accept-loss control",
+    ] {
+        assert_contains(
+            &site.run(command, 1).await,
+            "has not been restored completely",
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_fleet_keeps_its_tenants_until_the_store_is_restored_or_given_up() {
+    const SIGN_ON: &str =
+        "[api.sso]\nheader = 'x-user'\nproxies = ['127.0.0.1/32']\nadmins = ['ann']\n";
+    let application = Application::start().await;
+    let database = Postgres::shared().database().await.unwrap();
+    let [site, new_site] = [(); 2].map(|()| site_with(&(shared(&database.url) + SIGN_ON)));
+    let gateway = site.serve().await;
+    Client::of(&gateway).onboard("acme", &application).await;
+    follow_runbook(&site, &database, "pg_dump").await;
+    gateway.terminate().await.unwrap();
+
+    let database = replace_with_empty(&database).await;
+    let gateway = site.serve().await;
+    send(&gateway, "acme", "a1").await;
+    application.receives(&["acme a1"]).await;
+    assert_eq!(status(&gateway, "nobody/orders", SECRET, "a").await, 503);
+    assert_eq!(gateway.metric("hookgate_control_lost").await.unwrap(), 1);
+    site.logs("the control store is missing").await;
+    for report in [
+        page(&gateway, "/readyz").await,
+        site.run("check", 0).await,
+        site.run("status", 0).await,
+        console_overview(&gateway).await,
+        Client::of(&gateway)
+            .expect("PUT tenants/new", json!({}), 503)
+            .await
+            .to_string(),
+    ] {
+        assert_contains(&report, "control store is missing");
+        assert_contains(&report, "hookgate stores accept-loss control");
+    }
+
+    // This process has no record of the store, so it creates the tables.
+    let new = new_site.serve().await;
+    reports(&gateway, "the control store is empty").await;
+    follow_runbook(&site, &database, "--clean").await;
+    recovers(&gateway).await;
+    recovers(&new).await;
+    send(&new, "acme", "b1").await;
+
+    let database = replace_with_empty(&database).await;
+    reports(&new, "the control store is missing").await;
+    follow_runbook(&site, &database, "accept-loss").await;
+    recovers(&gateway).await;
+    recovers(&new).await;
+    assert_eq!(status(&new, "acme/orders", SECRET, "b2").await, 404);
+    Client::of(&new).onboard("acme", &application).await;
+    send(&gateway, "acme", "a2").await;
+}
