@@ -53,12 +53,14 @@ pub mod preview {
 
 /// The files and tables of a file-based parking store, for backups.
 pub mod parking_file {
+    pub use crate::parking::checksum::{has_checksum, is_intact};
     pub use crate::parking::file::backlog_tables::{
         BACKLOG_DUE, BACKLOG_EVENTS, BACKLOG_KEYS, BACKLOG_OLDEST, BACKLOG_PARKED,
         BACKLOG_SETTINGS, BACKLOG_TOTALS,
     };
-    pub use crate::parking::file::database::FILE;
+    pub use crate::parking::file::database::{FILE, UNFINISHED};
     pub use crate::parking::file::marker::{MARKER, accept_loss, is_absent, is_lost};
+    pub use crate::parking::file::repair;
     pub use crate::parking::file::tables::{AUDIT, EVENTS, KEYS, PROGRESS};
     pub use crate::worker::instance::ADMIN_FILE;
 }

@@ -11,7 +11,7 @@ pub mod snapshot;
 pub mod stopped;
 pub mod store;
 mod stream;
-mod table;
+pub mod table;
 pub mod target;
 
 use std::io;
@@ -57,12 +57,24 @@ pub enum BackupError {
     Interrupted(io::Error),
     #[error("the response is not a valid backup stream")]
     Malformed,
-    #[error("the running process could not read its data: {0}")]
+    #[error(
+        "the running process could not read its data: {0}\nhint: if a store is damaged, stop Hookgate and run `hookgate repair`"
+    )]
     Sender(String),
-    #[error("the copy of the {store} store failed its check: {reason}")]
+    #[error(
+        "the copy of the {store} store failed its check: {reason}\nhint: if the store is damaged, stop Hookgate and run `hookgate repair`"
+    )]
     Check { store: &'static str, reason: String },
     #[error("the backup has the other stores, but the history could not be copied: {0}")]
     History(hookgate_history::HistoryError),
+    #[error(
+        "the backup has all other data, but these objects of the payload store are damaged: {0}\nhint: stop Hookgate and run `hookgate repair`"
+    )]
+    Payloads(String),
+    #[error(
+        "the control store is damaged: {0}\nhint: stop Hookgate and run `hookgate restore DIR --only control --force` with an earlier backup"
+    )]
+    DamagedControl(String),
     #[error("the control store could not be copied: {0}")]
     Control(hookgate_control::ControlError),
     #[error(transparent)]
@@ -84,7 +96,7 @@ impl BackupError {
         }
     }
 
-    fn database(error: impl Into<redb::Error>) -> Self {
+    pub(crate) fn database(error: impl Into<redb::Error>) -> Self {
         Self::Database(error.into())
     }
 }

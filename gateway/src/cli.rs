@@ -23,6 +23,7 @@ pub mod plugin;
 mod providers;
 mod queue;
 mod record;
+mod recovery;
 #[cfg(test)]
 mod reference;
 mod rejects;
@@ -84,9 +85,15 @@ pub enum Command {
     /// Show the sources, queue, destinations and parked keys of a running gateway
     #[command(after_help = help::STATUS)]
     Status(status::StatusCommand),
-    /// Copy the embedded queue, claims, parked events and history to a directory, whether or not the gateway is running
+    /// Copy all stores on this machine to a directory, whether or not the gateway is running
     #[command(after_help = help::BACKUP)]
     Backup(backup::BackupCommand),
+    /// Verify a backup and restore its stores, while the gateway is stopped
+    #[command(after_help = recovery::RESTORE_HELP)]
+    Restore(recovery::RestoreCommand),
+    /// Keep all that is intact in a damaged queue, parking file or history, and list what is lost
+    #[command(after_help = recovery::REPAIR_HELP)]
+    Repair(recovery::RepairCommand),
     /// Continue after the loss of a store
     #[command(subcommand, after_help = stores::HELP, mut_subcommands(|command| command.after_help(stores::HELP)))]
     Stores(stores::StoresCommand),
@@ -185,6 +192,8 @@ pub fn run(command: Command, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
         Command::Status(command) => status::run(&command, out, err),
         Command::Backup(command) => backup::run(&command, out, err),
         Command::Serve(command) => serve::run(&command, out, err),
+        Command::Restore(command) => recovery::restore(&command, out, err),
+        Command::Repair(command) => recovery::repair(&command, out, err),
         Command::Stores(command) => stores::run(&command, out, err),
         Command::Parked(command) => worker::parked(&command, out, err),
         Command::Destinations(command) => worker::destinations(&command, out, err),

@@ -28,6 +28,7 @@ mod progress;
 mod record;
 mod recovery;
 mod redrive;
+pub(crate) mod repair;
 mod reserve;
 mod retention;
 mod sequence;

@@ -16,6 +16,8 @@ pub const BEFORE_RECLAIM: &str = "before-reclaim";
 pub const AFTER_RELOCATION: &str = "after-relocation";
 /// After each step of the migration from format 1.
 pub const INSIDE_MIGRATION: &str = "inside-migration";
+/// After each rename, and before each removal, of a restore or a repair.
+pub const INSIDE_REPLACEMENT: &str = "inside-replacement";
 /// At the start of each task that logs its progress while the embedded database is opened.
 pub const INSIDE_LONG_TASK: &str = "inside-long-task";
 /// After an event is identified, but before its claim is requested from the claim store.

@@ -24,6 +24,7 @@
 //! | [`store`], [`queue`], [`backend`] | the traits for a claim store, a queue and a pair of them, with their implementations |
 //! | [`embedded`] | store and queue in one local database file |
 //! | `backup` | copies the embedded stores for `hookgate backup` |
+//! | `recovery` | finds damage in the local stores, and restores or repairs them |
 //! | [`inspect`] | the trait for checking a live store or queue |
 //! | [`pressure`] | decides from queue depth and local load whether new events are accepted |
 //! | [`spill`] | the index of the events that wait in the payload store |
@@ -51,6 +52,7 @@
 //! ```text
 //! cli
 //! service plugin_tools
+//! recovery
 //! config
 //! http
 //! pipeline backup
@@ -95,6 +97,7 @@ pub mod pressure;
 pub mod providers;
 pub mod queue;
 pub mod readiness;
+mod recovery;
 pub mod rejects;
 pub mod sender;
 pub mod service;

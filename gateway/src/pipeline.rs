@@ -81,6 +81,7 @@ use settler::PendingSettlements;
 use singleflight::{FlightRole, LeaderGuard, LeaderHandle, LeaderId, LeaderProgress, SingleFlight};
 use unstable_ids::RecentBodies;
 
+pub(crate) use spill::record::is_damaged_spill;
 pub use timing::Timing;
 
 /// A resource that a delivery holds until its task ends, such as its share of the memory budget.

@@ -45,6 +45,7 @@ use crate::config::{LoadedConfig, Problems, Role, Severity, WorkerParts};
 use crate::pipeline::Gateway;
 use crate::providers::registry::Registry;
 use crate::readiness::Readiness;
+use crate::recovery::replacement::expect_finished;
 use crate::telemetry::{SharedTelemetry, Telemetry, target};
 use crate::tenants::Tenants;
 use api::ApiService;
@@ -320,6 +321,7 @@ impl Service {
         };
         let mut fetched = AwsEnvironment::text_of(file);
         let (parts, refused) = first_parts(file, &given, &mut fetched)?;
+        expect_finished(&parts.loaded.settings).map_err(|error| ServiceError::because(&error))?;
         let parking = backlog_limit::remote_store(&parts.loaded, &mut fetched);
         fetched.secrets.keep(parts.loaded.settings.secrets());
         let tenants = parts.tenants;

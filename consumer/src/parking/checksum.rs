@@ -32,9 +32,14 @@ pub(crate) fn encode(head: &impl Serialize, body: Option<&str>) -> Result<String
     Ok([&field(checksum.finalize()), fields, newline, body].concat())
 }
 
+/// Returns whether a stored event begins with a checksum.
+pub fn has_checksum(stored: &[u8]) -> bool {
+    stored.starts_with(START.as_bytes())
+}
+
 /// Returns false if a stored event does not match its checksum. Releases up to 0.3.0 store none.
 pub fn is_intact(stored: &[u8]) -> bool {
-    !stored.starts_with(START.as_bytes())
+    !has_checksum(stored)
         || stored
             .split_at_checked(FIELD_LENGTH)
             .is_some_and(|(found, rest)| found == field(crc32fast::hash(rest)).as_bytes())

@@ -25,12 +25,12 @@ pub enum ParkingError {
     /// Reading or writing the database file failed.
     #[error(
         "the parking database failed: {0}\nhint: nothing is acknowledged until it works again; check the disk of \
-         `parking.path` and its free space"
+         `parking.path` and its free space, or run `hookgate repair` if the file is corrupted"
     )]
     Database(String),
     /// The database file is corrupt.
     #[error(
-        "the parking database is damaged: {0}\nhint: keep a copy of `parking.path`, and restore it from a backup"
+        "the parking database is damaged: {0}\nhint: stop the worker and run `hookgate repair`, which keeps the intact events"
     )]
     Damaged(String),
     /// The database file was removed or replaced while the worker had it open.
@@ -56,7 +56,9 @@ pub enum ParkingError {
     #[error("the parking store in PostgreSQL failed: {0}")]
     Postgres(#[from] Failure),
     /// A stored record cannot be deserialized.
-    #[error("a record in the parking store is damaged: {0}")]
+    #[error(
+        "a record in the parking store is damaged: {0}\nhint: if the store is a file, stop the worker and run `hookgate repair`"
+    )]
     Record(#[from] serde_json::Error),
 }
 

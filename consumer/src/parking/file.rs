@@ -7,6 +7,7 @@ pub(crate) mod database;
 mod identity;
 pub(crate) mod marker;
 mod read_queue;
+pub mod repair;
 mod space;
 pub(crate) mod tables;
 #[cfg(test)]

@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::ParkingError;
 use super::any::AnyParking;
 
-const ID: &str = "identity:id";
+pub(crate) const ID: &str = "identity:id";
 const QUEUE: &str = "identity:queue";
 const PROGRESS: &str = "identity:progress";
 pub(crate) const CONTROL: &str = "identity:control";

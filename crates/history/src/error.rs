@@ -5,6 +5,17 @@ use std::path::PathBuf;
 
 use hookgate_sql::SqlError;
 
+const REPAIR_HINT: &str = "\nhint: stop Hookgate and run `hookgate repair`, or restore the history if it is in PostgreSQL";
+
+/// Returns whether an error is that of a damaged or emptied file.
+pub(crate) fn is_damage(error: &rusqlite::Error) -> bool {
+    use rusqlite::ErrorCode::{DatabaseCorrupt, NotADatabase};
+    matches!(
+        error.sqlite_error_code(),
+        Some(DatabaseCorrupt | NotADatabase)
+    ) || error.to_string().starts_with("no such ")
+}
+
 /// The reason why the history could not be read or written.
 #[derive(Debug, thiserror::Error)]
 pub enum HistoryError {
@@ -56,16 +67,17 @@ pub enum HistoryError {
         free: u64,
     },
     /// SQLite returned an error.
-    #[error("SQLite: {0}")]
+    #[error("SQLite: {0}{hint}", hint = if is_damage(_0) { REPAIR_HINT } else { "" })]
     Sqlite(#[from] rusqlite::Error),
     /// PostgreSQL is unreachable or returned an error.
     #[error("{0}")]
     Postgres(String),
     /// A partition is gone. Retention causes this if it removes one during an operation.
-    #[error(
-        "the partition {0} of the history is missing\nhint: if the error persists, remove the history and restart"
-    )]
+    #[error("the partition {0} of the history is missing{REPAIR_HINT}")]
     PartitionMissing(i64),
+    /// A directory has partitions, but no catalog.
+    #[error("the catalog of the history is missing or empty{REPAIR_HINT}")]
+    CatalogMissing,
     /// Erased rows are still in SQLite's write-ahead log.
     #[error(
         "the records were deleted, but a long read keeps copies of them in SQLite's log\nhint: the log is emptied when all processes have closed the history"
@@ -75,7 +87,7 @@ pub enum HistoryError {
     #[error("cannot compress a payload: {0}")]
     Compression(io::Error),
     /// A stored value is not in the expected form.
-    #[error("the history contains a damaged record")]
+    #[error("the history contains a damaged record{REPAIR_HINT}")]
     Damaged,
 }
 

@@ -15,6 +15,7 @@
 //! | `store` | Writing, searching, timelines, retention, erasure and replay jobs, for any database |
 //! | `store_thread` | Access to a store from asynchronous tasks |
 //! | `database` | The interface to a database, and its implementations for SQLite and PostgreSQL |
+//! | `repair` | Finds damage in the files, and copies their intact rows |
 //! | `key` | The keys by which records are ordered and found |
 //! | `payload` | The stored form of a message, and its display without signatures |
 //! | `settings`, `error` | The settings of `[history]`, and the error type |
@@ -27,6 +28,7 @@ mod large_bodies;
 mod payload;
 mod record;
 mod recorder;
+pub mod repair;
 mod settings;
 mod store;
 mod store_thread;

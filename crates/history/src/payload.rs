@@ -47,7 +47,10 @@ impl Encoder {
             false => "",
         };
         zstd::bulk::Compressor::with_dictionary(ZSTD_LEVEL, dictionary.as_bytes())
-            .map(Self)
+            .and_then(|mut compressor| {
+                compressor.include_checksum(true)?;
+                Ok(Self(compressor))
+            })
             .map_err(HistoryError::Compression)
     }
 
@@ -113,7 +116,7 @@ fn decompress(frame: &[u8]) -> std::io::Result<Vec<u8>> {
 }
 
 /// Returns the message without its body, and the request's body.
-fn split(stored: &[u8]) -> Result<(Message, Vec<u8>)> {
+pub(crate) fn split(stored: &[u8]) -> Result<(Message, Vec<u8>)> {
     let plain = match stored.starts_with(&ZSTD_MAGIC) {
         true => decompress(stored).ok(),
         false => lz4_flex::block::decompress_size_prepended(stored).ok(),

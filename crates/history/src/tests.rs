@@ -2,6 +2,7 @@
 
 mod activity;
 mod recorder;
+mod repair;
 mod replays;
 mod retention;
 mod search;

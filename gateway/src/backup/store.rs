@@ -94,7 +94,7 @@ impl BackupStore {
     }
 
     /// Finds a table by name. An unknown table is an error, so that a backup never leaves one out.
-    pub(super) fn table(self, name: &str) -> Result<&'static dyn CopiedTable, BackupError> {
+    pub fn table(self, name: &str) -> Result<&'static dyn CopiedTable, BackupError> {
         let tables = match self {
             Self::Data => DATA_TABLES,
             Self::Parking => PARKING_TABLES,
@@ -111,7 +111,7 @@ impl BackupStore {
     pub fn check_copy(self, directory: &Path) -> Result<String, BackupError> {
         let failed = |reason: String| BackupError::Check {
             store: self.name(),
-            reason,
+            reason: reason.lines().next().unwrap_or_default().to_owned(),
         };
         let file = directory.join(self.file());
         let counted = match self {
@@ -124,8 +124,7 @@ impl BackupStore {
                 DATA_COUNTS
             }
             Self::Parking => {
-                let checked = builder().open(&file).and_then(redb::Database::close);
-                checked.map_err(|error| failed(error.to_string()))?;
+                check_parking(&file).map_err(|error| failed(error.to_string()))?;
                 PARKING_COUNTS
             }
         };
@@ -134,12 +133,18 @@ impl BackupStore {
     }
 }
 
-pub(super) fn builder() -> Builder {
+pub fn builder() -> Builder {
     let mut builder = Builder::new();
     builder
         .set_check_integrity_on_open(true)
         .set_cache_size(CACHE);
     builder
+}
+
+fn check_parking(file: &Path) -> Result<(), BackupError> {
+    let database = builder().open(file).map_err(BackupError::database)?;
+    parking::repair::verify(&database.begin_read().map_err(BackupError::database)?)?;
+    database.close().map_err(BackupError::database)
 }
 
 fn count_rows(file: &Path, counted: &[CountedTable]) -> Result<Vec<u64>, redb::Error> {

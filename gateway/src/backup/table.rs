@@ -11,7 +11,7 @@ use super::BackupError;
 use super::stream::{self, RecordFields};
 
 /// A table definition without its key and value types, so that the tables of a store fit in one list.
-pub(super) trait CopiedTable {
+pub trait CopiedTable {
     fn table_name(&self) -> &str;
 
     fn count(&self, from: &ReadTransaction) -> Result<u64, redb::Error>;

@@ -12,7 +12,7 @@ use hookgate_process::directory::create_private_directory;
 
 use super::BackupError;
 
-const STAGING: &str = "incomplete";
+pub const STAGING: &str = "incomplete";
 
 /// A backup in progress. Dropping it removes the files that have been written.
 pub struct BackupTarget {

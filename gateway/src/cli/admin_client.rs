@@ -53,6 +53,8 @@ pub(super) enum AdminClientError {
     #[error(transparent)]
     Backup(#[from] BackupError),
     #[error(transparent)]
+    Recovery(#[from] crate::recovery::RecoveryError),
+    #[error(transparent)]
     History(#[from] HistoryError),
     #[error(transparent)]
     Control(#[from] hookgate_control::ControlError),

@@ -14,12 +14,16 @@ use hookgate_payloads::Directory;
 
 use super::admin_client::{AdminAddress, AdminClientError, exit_code};
 use crate::backup::BackupError;
-use crate::backup::store::BackupStore;
 use crate::backup::target::{BackupTarget, disk_usage};
+use crate::config::Settings;
+use crate::recovery::replacement::expect_finished;
+use crate::recovery::restore::counted;
+use crate::recovery::store::LocalStore;
+use crate::recovery::{damage, manifest};
 use sources::BackupSource;
 
 /// The interval between progress lines.
-const PROGRESS: Duration = Duration::from_secs(2);
+pub(super) const PROGRESS: Duration = Duration::from_secs(2);
 
 /// The name of the history's directory in a backup.
 const HISTORY: &str = "history";
@@ -41,7 +45,7 @@ pub struct BackupCommand {
 }
 
 /// The stores that have been copied, each with a description of its contents.
-type CopiedStores = Vec<(BackupStore, String)>;
+type CopiedStores = Vec<(&'static str, String)>;
 
 pub(super) fn run(command: &BackupCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
     let result = back_up(command, out, err);
@@ -56,13 +60,18 @@ fn back_up(
     let directory = &command.directory;
     BackupTarget::expect_unused(directory)?;
     let settings = command.admin.running_settings()?;
-    let payloads = settings.as_ref().and_then(|settings| {
-        settings
-            .payloads
-            .as_ref()?
-            .directory()
-            .filter(|directory| directory.exists())
+    settings.as_ref().map_or(Ok(()), expect_finished)?;
+    let [payloads, history, control] = [
+        LocalStore::Payloads,
+        LocalStore::History,
+        LocalStore::Control,
+    ]
+    .map(|store| {
+        store
+            .directory(settings.as_ref()?)
+            .filter(|path| path.exists())
     });
+    let payloads = payloads.as_deref();
     // On a file system without locks, no body is removed early.
     let _retained = payloads.and_then(|directory| Directory::new(directory).retain_bodies().ok());
     // Objects are copied both before and after the other stores, because spilled events move to the queue meanwhile.
@@ -71,14 +80,6 @@ fn back_up(
         .transpose()?;
     let mut objects = copy_payloads(payloads.zip(target.as_ref()), err)?;
     let sources = sources::open(&command.admin)?;
-    let history = settings
-        .as_ref()
-        .and_then(|settings| settings.worker.sections.history_directory());
-    let history = history.filter(|directory| directory.exists());
-    let control = settings
-        .as_ref()
-        .and_then(|settings| settings.api.as_ref()?.store_directory());
-    let control = control.filter(|directory| directory.exists());
     if sources.iter().all(|source| source.stores.is_empty())
         && history.is_none()
         && control.is_none()
@@ -87,76 +88,106 @@ fn back_up(
         return Err(BackupError::NoData.into());
     }
     let target = target.map_or_else(|| BackupTarget::create(directory), Ok)?;
-    let copied = copy_all(sources, target.staging(), err)?;
+    let root = target.staging();
+    let mut copied = copy_all(sources, root, err)?;
     objects += copy_payloads(payloads.zip(Some(&target)), err)?;
+    copied.extend(payloads.map(|_| (PAYLOADS, counted(objects, "object"))));
     // The tenants are copied after the events, so that each event's tenant is in the backup.
-    let tenants = control
-        .map(|directory| hookgate_control::back_up(directory, &target.staging().join(CONTROL)));
-    let tenants = tenants.transpose().map_err(BackupError::Control)?.flatten();
+    if let Some(directory) = control {
+        copied.extend(copy_control(&directory, root)?.map(|contents| (CONTROL, contents)));
+    }
     // The history is last, so that it has all events of the other stores.
-    let history = history.map(|directory| copy_history(&directory, target.staging(), err));
+    let mut history_error = None;
+    match history.map(|directory| copy_history(&directory, root, err)) {
+        Some(Ok(events)) => copied.push((HISTORY, counted(events, "event"))),
+        None | Some(Err(HistoryError::Missing(_))) => {}
+        Some(Err(error)) => history_error = Some(error),
+    }
+    let verify =
+        || manifest::write(root).and_then(|()| damage::damaged_objects(&root.join(PAYLOADS)));
+    let damaged = with_progress([verify], root, err)?.concat();
     target.publish()?;
-    print_stores(&copied, payloads.map(|_| objects), directory, out)?;
-    if let Some(tenants) = tenants {
-        let (plural, size) = (
-            if tenants == 1 { "" } else { "s" },
-            size(&directory.join(CONTROL)),
-        );
-        writeln!(
-            out,
-            "{CONTROL}: {tenants} tenant{plural}, without the encryption keys ({size})"
-        )?;
+    print_stores(
+        &copied,
+        history_error.is_some(),
+        settings.as_ref(),
+        directory,
+        out,
+    )?;
+    if let Some(error) = history_error {
+        return Err(BackupError::History(error).into());
     }
-    match (history, settings) {
-        (Some(Ok(events)), _) => writeln!(
-            out,
-            "{HISTORY}: {events} event{} ({})",
-            if events == 1 { "" } else { "s" },
-            size(&directory.join(HISTORY))
-        )?,
-        (None, None) => writeln!(
-            out,
-            "{HISTORY}: not included, because it cannot be copied with `--admin`\n\
-             {CONTROL}: not included, for the same reason\n\
-             {PAYLOADS}: not included, for the same reason"
-        )?,
-        (None | Some(Err(HistoryError::Missing(_))), _) => {}
-        (Some(Err(error)), _) => return Err(BackupError::History(error).into()),
+    if !damaged.is_empty() {
+        let keys: Vec<_> = damaged.iter().map(|key| key.to_string_lossy()).collect();
+        return Err(BackupError::Payloads(keys.join(", ")).into());
     }
-    let (path, total) = (directory.display(), size(directory));
+    let total = size(directory);
     Ok(writeln!(
         out,
-        "The backup in {path} is complete ({total})."
+        "The backup in {} is complete ({total}).",
+        directory.display()
     )?)
 }
 
 fn print_stores(
     copied: &CopiedStores,
-    objects: Option<u64>,
+    history_failed: bool,
+    settings: Option<&Settings>,
     directory: &Path,
     out: &mut dyn Write,
 ) -> std::io::Result<()> {
-    for store in BackupStore::ALL {
+    for store in LocalStore::ALL {
         let name = store.name();
-        match copied.iter().find(|(found, _)| *found == store) {
+        match copied.iter().find(|(found, _)| *found == name) {
             Some((_, contents)) => {
-                writeln!(out, "{name}: {contents} ({})", size(&directory.join(name)))
+                writeln!(out, "{name}: {contents} ({})", size(&directory.join(name)))?;
+            }
+            None if store == LocalStore::History && history_failed => {
+                writeln!(out, "{name}: not included, because of an error")?;
             }
             None => writeln!(
                 out,
-                "{name}: not included, because this configuration has no such store on this machine"
-            ),
-        }?;
+                "{name}: not included, because {}",
+                omission(store, settings)
+            )?,
+        }
     }
-    if let Some(objects) = objects {
-        let plural = if objects == 1 { "" } else { "s" };
-        writeln!(
-            out,
-            "{PAYLOADS}: {objects} object{plural} ({})",
-            size(&directory.join(PAYLOADS))
-        )?;
+    if let Some(backend) = settings.map(|settings| &settings.backend) {
+        for (name, local) in [
+            ("claims", backend.store.directory()),
+            ("queue", backend.queue_directory()),
+        ] {
+            if local.is_none() {
+                writeln!(
+                    out,
+                    "{name}: not included, because that store is not embedded"
+                )?;
+            }
+        }
     }
     Ok(())
+}
+
+/// Returns why a backup does not have a store. With `--admin` there are no settings.
+fn omission(store: LocalStore, settings: Option<&Settings>) -> &'static str {
+    match settings.map(|settings| store.directory(settings)) {
+        None if !matches!(store, LocalStore::Data | LocalStore::Parking) => {
+            "it cannot be copied with `--admin`"
+        }
+        None | Some(None) => "this configuration has no such store on this machine",
+        Some(Some(_)) => "it has no files",
+    }
+}
+
+/// Describes the copy, or returns `None` if there is no store.
+fn copy_control(directory: &Path, root: &Path) -> Result<Option<String>, AdminClientError> {
+    let copy = root.join(CONTROL);
+    let copied = hookgate_control::back_up(directory, &copy);
+    if let Some(found) = damage::in_control(if copied.is_ok() { &copy } else { directory })? {
+        return Err(BackupError::DamagedControl(found).into());
+    }
+    let tenants = copied.map_err(BackupError::Control)?;
+    Ok(tenants.map(|count| counted(count, "tenant") + ", without the encryption keys"))
 }
 
 /// Copies the objects that the backup does not have yet, and returns their number.
@@ -232,11 +263,11 @@ fn copy_and_check(source: BackupSource, root: &Path) -> Result<CopiedStores, Bac
     source.copy(root)?;
     stores
         .into_iter()
-        .map(|store| Ok((store, store.check_copy(&root.join(store.name()))?)))
+        .map(|store| Ok((store.name(), store.check_copy(&root.join(store.name()))?)))
         .collect()
 }
 
-fn size(path: &Path) -> String {
+pub(super) fn size(path: &Path) -> String {
     match disk_usage(path) {
         bytes if bytes < 10 << 20 => format!("{} KiB", bytes.div_ceil(1 << 10)),
         bytes => format!("{} MiB", bytes.div_ceil(1 << 20)),

@@ -71,9 +71,7 @@ Examples:
   hookgate backup /var/backups/hookgate/monday
   hookgate backup --admin 127.0.0.1:9090 --admin-token env:ADMIN_TOKEN monday
 
-To restore, stop the gateway, replace its `data` and `parking` directories with those of the
-backup, copy back its `payloads` if it has any, and start the gateway. For the history and the
-API's tenants, see docs/operations/one-machine.md#restore.
+To restore, stop the gateway and run `hookgate restore DIR`.
 
 Exit codes:
   0   the backup is complete and on disk

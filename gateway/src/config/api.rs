@@ -92,7 +92,7 @@ pub struct ApiSettings {
     pub console_url: Option<String>,
     pub(super) single_sign_on: Option<SingleSignOn>,
     pub(super) admin_token: Option<SecretRef>,
-    pub(super) encryption_keys: Vec<SecretRef>,
+    pub(crate) encryption_keys: Vec<SecretRef>,
     pub(super) database_secrets: Vec<SecretRef>,
     pub(super) global_destinations: BTreeSet<String>,
     pub(super) allows_destinations: bool,

@@ -6,6 +6,9 @@ use std::path::PathBuf;
 use super::reserve::lacks_room;
 use super::storage::error::FileError;
 
+/// The text of the file `FORMAT` before the version.
+pub(super) const MARKER_PREFIX: &str = "Hookgate embedded store and queue, format ";
+
 /// An error from opening the embedded database.
 #[derive(Debug, thiserror::Error)]
 pub enum DatabaseOpenError {
@@ -31,8 +34,8 @@ pub enum DatabaseOpenError {
     /// The directory has been used before, but a file of the database is missing or empty.
     #[error(
         "{} is missing, although the data directory was used before\n\
-         hint: restore it from a backup; or, only if losing its events is acceptable, move {} \
-         away and start again",
+         hint: run `hookgate repair` to keep the intact events in {}, `hookgate restore DIR --only data --force` to \
+         return to a backup, or `hookgate stores accept-loss queue` to start empty",
         path.display(), directory.display()
     )]
     Missing {
@@ -44,7 +47,8 @@ pub enum DatabaseOpenError {
     /// The directory was written in an unsupported format.
     #[error(
         "{} contains {:?}, a format that this gateway does not read\n\
-         hint: start the version that wrote it, or give this one its own `store.path`",
+         hint: start the version that wrote it, or give this one its own `store.path`; if the file is damaged, run \
+         `hookgate repair`, or remove the file if only its number is wrong",
         marker.display(), found.trim_end()
     )]
     Format {
@@ -57,9 +61,8 @@ pub enum DatabaseOpenError {
     #[error(
         "{} ends at message {held}, but message {last} was acknowledged: its last commits are \
          damaged\n\
-         hint: keep a copy and restore from a backup; after restoring, or if losing the missing \
-         messages is acceptable, remove {}",
-        path.display(), mark.display()
+         hint: run `hookgate repair`, which keeps the intact events and lists the lost ones",
+        path.display()
     )]
     Behind {
         /// The path of the database file.
@@ -74,7 +77,7 @@ pub enum DatabaseOpenError {
     /// The database file is damaged.
     #[error(
         "{} is damaged: {reason}\n\
-         hint: its contents were not changed; keep a copy and restore from a backup",
+         hint: run `hookgate repair`, which keeps the intact events and lists the lost ones",
         path.display()
     )]
     Damaged {
@@ -86,8 +89,8 @@ pub enum DatabaseOpenError {
     /// The database is missing a commit that added no message.
     #[error(
         "the last commit of {} is damaged\n\
-         hint: no message is lost, but an event may be repeated; if that is acceptable, remove {}",
-        path.display(), mark.display()
+         hint: run `hookgate repair`; no message is lost, but an event may be repeated",
+        path.display()
     )]
     LostCommit {
         /// The path of the log.
@@ -113,6 +116,31 @@ pub enum DatabaseOpenError {
     NoSpaceToMigrate(PathBuf),
 }
 
+impl DatabaseOpenError {
+    /// Returns whether a repair could help.
+    pub(crate) fn is_damage(&self) -> bool {
+        match self {
+            Self::Missing { .. }
+            | Self::Behind { .. }
+            | Self::Damaged { .. }
+            | Self::LostCommit { .. } => true,
+            // A later release's marker differs only in its number.
+            Self::Format { found, .. } => {
+                let number = found
+                    .strip_prefix(MARKER_PREFIX)
+                    .and_then(|rest| rest.strip_suffix('\n'));
+                !matches!(number.map(str::parse::<u32>), Some(Ok(1..)))
+            }
+            Self::Io { reason, .. } => is_unreadable(reason),
+            Self::InUse { .. } | Self::Mixed(_) | Self::NoSpaceToMigrate(_) => false,
+        }
+    }
+}
+
+fn is_unreadable(reason: &io::Error) -> bool {
+    rustix::io::Errno::from_io_error(reason) == Some(rustix::io::Errno::IO)
+}
+
 impl From<FileError> for DatabaseOpenError {
     fn from(FileError { path, reason }: FileError) -> Self {
         match reason.kind() {
@@ -129,6 +157,9 @@ fn hint(reason: &io::Error) -> &'static str {
     match reason.kind() {
         io::ErrorKind::PermissionDenied => {
             "the gateway's user needs read and write access to this path"
+        }
+        _ if is_unreadable(reason) => {
+            "check the disk; `hookgate repair` keeps the events that it can still read"
         }
         _ if lacks_room(reason) => "free some disk space; acknowledged events are safe",
         io::ErrorKind::NotADirectory | io::ErrorKind::AlreadyExists => {

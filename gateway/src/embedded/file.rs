@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 
 use hookgate_process::directory::create_private_directory;
 
-use super::error::DatabaseOpenError;
+use super::error::{DatabaseOpenError, MARKER_PREFIX};
 use super::format1::{self, DATABASE};
 use super::index::StoredQueues;
 use super::lock::DirectoryLock;
@@ -31,7 +31,7 @@ pub(crate) const MARKER: &str = "FORMAT";
 pub(crate) const IDENTITY: &str = "IDENTITY";
 /// The directory of format 2. Nothing in it is named "log", which would invite its deletion when the disk is full.
 pub(crate) const LOG: &str = "segments";
-const MIGRATING: &str = "MIGRATING";
+pub(super) const MIGRATING: &str = "MIGRATING";
 
 /// A version of the embedded format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,7 +42,7 @@ pub(crate) enum Format {
 
 impl Format {
     fn marker(self) -> String {
-        format!("Hookgate embedded store and queue, format {}\n", self as u8)
+        format!("{MARKER_PREFIX}{}\n", self as u8)
     }
 
     /// Returns the file that every database of this format has.
@@ -161,7 +161,9 @@ impl DataDirectory {
         let mark = SequenceFile::open(&self.path, &self.path.join(LOG), recovered.end.counters)?;
         let (log, queues) = recovered.resume()?;
         // If this fails, the writer logs the same error after its first commit.
-        let _ = mark.set(log.counters);
+        let _ = mark
+            .set(log.counters)
+            .and_then(|()| mark.set_salt(log.database.layout.salt));
         Ok(OpenDatabase { log, queues, mark })
     }
 

@@ -28,7 +28,7 @@ use crate::failpoint;
 const COMMIT_SIZE: usize = 1 << 20;
 
 /// The memory for records that are not in a file yet, in bytes.
-const RECORD_MEMORY: usize = 16 << 20;
+pub(super) const RECORD_MEMORY: usize = 16 << 20;
 
 enum CopyError {
     Read(redb::Error),
@@ -117,7 +117,7 @@ fn copy_records(old: &ReadTransaction, log: &mut Log, window: u64) -> Result<(),
     Ok(save_records(log)?)
 }
 
-fn save_records(log: &mut Log) -> Result<(), FileError> {
+pub(super) fn save_records(log: &mut Log) -> Result<(), FileError> {
     let pending = log.prepare_checkpoint(QueuedMessages::default(), |_| false);
     let database = &log.database;
     database.checkpoint(pending)?;
@@ -194,7 +194,7 @@ fn copy_messages(old: &ReadTransaction, log: &mut Log) -> Result<[u64; 2], CopyE
     Ok(counts)
 }
 
-fn commit_if_due(log: &mut Log) -> Result<(), FileError> {
+pub(super) fn commit_if_due(log: &mut Log) -> Result<(), FileError> {
     if log.uncommitted() >= COMMIT_SIZE {
         log.commit()?;
         log.begin()?;

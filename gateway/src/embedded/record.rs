@@ -8,7 +8,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::storage::entry::{Location, LogEntry, MessageHeader};
-use super::storage::error::{FileError, damage};
+use super::storage::error::{FileError, REPAIR_HINT, damage};
 use super::storage::frame::{decode, encode};
 use super::storage::log::Log;
 use super::storage::records::record::{Record, RecordKey, RecordKind, RecordValue};
@@ -21,7 +21,7 @@ use crate::store::{Claim, ClaimState, ClaimToken, whole_seconds_up};
 pub(super) enum RecordError {
     #[error(transparent)]
     File(#[from] FileError),
-    #[error("a record is damaged: {0}")]
+    #[error("a record is damaged: {0}{REPAIR_HINT}")]
     Damaged(#[from] io::Error),
 }
 

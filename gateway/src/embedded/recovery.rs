@@ -31,8 +31,11 @@ const MAX_COMMIT_FRAME: usize = 64;
 
 /// Creates the files of an empty database in a directory that has no data.
 pub(super) fn create(directory: &Path) -> Result<(), FileError> {
+    create_with_salt(directory, uuid::Uuid::new_v4().as_u64_pair().1)
+}
+
+pub(super) fn create_with_salt(directory: &Path, salt: u64) -> Result<(), FileError> {
     std::fs::create_dir_all(directory).map_err(FileError::at(directory))?;
-    let salt = uuid::Uuid::new_v4().as_u64_pair().1;
     let (layout, first) = (
         Layout {
             directory: directory.to_owned(),

@@ -4,6 +4,8 @@
 //! not synced, so after a power failure it may lag behind the database, but it is never written ahead of it. If it is
 //! ahead, acknowledged commits have been lost. The database cannot detect this itself, because a damaged last commit
 //! looks like one that never completed.
+//!
+//! A copy of the salt follows, with which a repair can read the log without its checkpoint. Earlier releases ignore it.
 
 use std::fs::{self, File};
 use std::io;
@@ -15,6 +17,51 @@ use super::storage::entry::Counters;
 use super::storage::error::FileError;
 
 pub(crate) const MARK: &str = "SEQUENCE";
+
+/// The contents of the file. Missing numbers are 0.
+#[derive(Default)]
+pub(super) struct SequenceMark {
+    pub next: u64,
+    pub commit: u64,
+    pub salt: u64,
+}
+
+impl SequenceMark {
+    pub(super) fn read(directory: &Path) -> Result<Self, FileError> {
+        let path = directory.join(MARK);
+        let bytes = match fs::read(&path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
+            read => read.map_err(FileError::at(&path))?,
+        };
+        let numbers = bytes.as_chunks().0;
+        let [next, commit, salt] =
+            [0, 1, 2].map(|at| numbers.get(at).copied().map_or(0, u64::from_be_bytes));
+        Ok(Self { next, commit, salt })
+    }
+
+    /// Fails if the database at `path`, which has `counters`, is behind the mark.
+    pub(super) fn expect_reached(
+        &self,
+        directory: &Path,
+        path: &Path,
+        counters: Counters,
+    ) -> Result<(), DatabaseOpenError> {
+        let path = path.to_owned();
+        let mark = directory.join(MARK);
+        if self.next > counters.next {
+            Err(DatabaseOpenError::Behind {
+                path,
+                mark,
+                last: self.next - 1,
+                held: counters.next - 1,
+            })
+        } else if self.commit > counters.commit {
+            Err(DatabaseOpenError::LostCommit { path, mark })
+        } else {
+            Ok(())
+        }
+    }
+}
 
 pub(super) struct SequenceFile(File);
 
@@ -32,28 +79,12 @@ impl SequenceFile {
             .truncate(false)
             .open(&mark);
         let file = file.map_err(FileError::at(&mark))?;
-        let bytes = fs::read(&mark).map_err(FileError::at(&mark))?;
-        let [next, commit] = [0, 1].map(|at| {
-            bytes
-                .as_chunks()
-                .0
-                .get(at)
-                .copied()
-                .map_or(0, u64::from_be_bytes)
-        });
-        let (path, held) = (path.to_owned(), counters.next - 1);
-        if next > counters.next {
-            Err(DatabaseOpenError::Behind {
-                path,
-                mark,
-                last: next - 1,
-                held,
-            })
-        } else if commit > counters.commit {
-            Err(DatabaseOpenError::LostCommit { path, mark })
-        } else {
-            Ok(Self(file))
-        }
+        SequenceMark::read(directory)?.expect_reached(directory, path, counters)?;
+        Ok(Self(file))
+    }
+
+    pub(super) fn set_salt(&self, salt: u64) -> io::Result<()> {
+        self.0.write_all_at(&salt.to_be_bytes(), 16)
     }
 
     /// Records the counters of a durable commit.

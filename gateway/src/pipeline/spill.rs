@@ -3,7 +3,7 @@
 //! The attempt to queue the event may still succeed afterwards. Its claim then makes the spilled copy a duplicate.
 
 mod drain;
-mod record;
+pub(super) mod record;
 
 use std::sync::Arc;
 

@@ -1,7 +1,7 @@
 //! Validates a configuration by running the startup stages without serving. Collects every problem with the file, its
 //! plugins, its secrets and its backends.
 //!
-//! A check opens no listener and no embedded database, so it can run while a gateway is using the same configuration.
+//! A check opens no listener and only reads the stores, so it can run while a gateway is using the same configuration.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -22,6 +22,7 @@ use crate::config::{self, LoadedConfig, Problem, Problems, Role, Severity, Worke
 use crate::http::client;
 use crate::inspect::Retention;
 use crate::providers::registry::Registry;
+use crate::recovery::damage;
 use crate::telemetry::{self, SharedTelemetry, Telemetry};
 use crate::tenants::Tenants;
 
@@ -184,6 +185,7 @@ pub fn check_role(file: &Path, reach: CheckScope, role: Role) -> Problems {
         found.add_all(Vec::from_iter(payloads::temporary_directory(
             &loaded.settings,
         )));
+        found.add_all(damage::problems(&loaded.settings));
         found.add_all(stores::problems(&loaded.settings, &fetched));
         found.add_all(payloads::inspect(&loaded.settings, retention));
         problems.extend(loaded.located(found));

@@ -82,7 +82,7 @@ impl Machine {
             fs::rename(self.path("copy").join(store), machine.path(store)).expect("a store");
         }
         let left = fs::read_dir(self.path("copy")).expect("the backup");
-        assert_eq!(left.count(), 0);
+        assert_eq!(left.count(), 1, "only the digests are left");
         let gateway = machine.start().await;
         (machine, gateway)
     }

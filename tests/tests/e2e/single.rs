@@ -14,6 +14,7 @@ mod isolation;
 mod kills;
 mod limits;
 mod load;
+mod recovery;
 mod reload;
 mod replays;
 mod roles;

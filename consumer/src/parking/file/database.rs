@@ -2,7 +2,7 @@
 //! call reopens it.
 
 use std::fs;
-use std::io::ErrorKind::{PermissionDenied, ReadOnlyFilesystem};
+use std::io::ErrorKind::{InvalidData, PermissionDenied, ReadOnlyFilesystem, UnexpectedEof};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::{OnceLock, PoisonError, RwLock};
@@ -18,6 +18,9 @@ use crate::parking::ParkingError;
 
 /// The name of the database file in the parking directory.
 pub const FILE: &str = "parking.redb";
+
+/// The file that marks a store's directory until a restore or a repair has finished.
+pub const UNFINISHED: &str = "UNFINISHED";
 
 /// The size of the page cache in bytes. The default in redb is 1 GiB.
 const CACHE: usize = 6 << 20;
@@ -100,6 +103,11 @@ impl ParkingFile {
             path: directory.to_owned(),
             reason,
         };
+        if directory.join(UNFINISHED).exists() {
+            let reason =
+                "`hookgate restore` or `hookgate repair` has not finished, and must be run again";
+            return Err(unusable(std::io::Error::other(reason)));
+        }
         hookgate_process::directory::create_private_directory(directory).map_err(unusable)?;
         let path = directory.join(FILE);
         let database = builder().create(&path).map_err(|error| match error {
@@ -112,6 +120,14 @@ impl ParkingFile {
             {
                 let path = path.clone();
                 ParkingError::Unusable { path, reason }
+            }
+            DatabaseError::Storage(redb::StorageError::Io(reason))
+                if matches!(reason.kind(), InvalidData | UnexpectedEof) =>
+            {
+                ParkingError::Damaged(reason.to_string())
+            }
+            DatabaseError::UpgradeRequired(_) => {
+                ParkingError::Damaged("its header is invalid".into())
             }
             other => ParkingError::Database(other.to_string()),
         })?;

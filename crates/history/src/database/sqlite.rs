@@ -23,7 +23,7 @@ use crate::settings::Location;
 pub const CATALOG: &str = "catalog.sqlite";
 
 /// With pages of 4 KiB, a typical payload would leave half of its page empty.
-const NEW_FILE: &str = "PRAGMA page_size = 8192; PRAGMA journal_mode = WAL;";
+pub(crate) const NEW_FILE: &str = "PRAGMA page_size = 8192; PRAGMA journal_mode = WAL;";
 
 /// Commits survive a power failure, and deleted rows are overwritten. The cache and the log each have up to 16 MiB.
 const EACH_CONNECTION: &str = "
@@ -43,7 +43,7 @@ pub(crate) struct Sqlite {
     is_writing: bool,
 }
 
-fn file_name(scope: Scope) -> String {
+pub(crate) fn file_name(scope: Scope) -> String {
     match scope {
         Scope::Catalog => CATALOG.into(),
         Scope::Partition(id) => format!("{id}.sqlite"),
@@ -54,7 +54,7 @@ fn create_private_file(path: &Path) -> Result<()> {
     sqlite::create_private_file(path).map_err(HistoryError::at(path))
 }
 
-fn translate(sql: &str, columns: usize) -> String {
+pub(crate) fn translate(sql: &str, columns: usize) -> String {
     let expanded = expand(sql, |name| match name {
         "values" => format!("VALUES ({})", parameter_list(columns)),
         "key" => "= $1".into(),
@@ -75,6 +75,17 @@ impl Sqlite {
             connections: HashMap::new(),
             is_writing: false,
         };
+        // With a new catalog, retention would delete the partitions, from which a repair can rebuild the old one.
+        if database
+            .partition_files()
+            .is_ok_and(|files| !files.is_empty())
+            && !directory
+                .join(CATALOG)
+                .metadata()
+                .is_ok_and(|file| file.len() > 0)
+        {
+            return Err(HistoryError::CatalogMissing);
+        }
         if may_create {
             create_private_directory(directory).map_err(HistoryError::at(directory))?;
             database.create_file(Scope::Catalog)?;
@@ -328,16 +339,15 @@ pub fn back_up(directory: &Path, target: &Path) -> Result<u64> {
             [path.as_os_str().as_encoded_bytes()],
         )?;
         copy.connection(scope)?.execute_batch(NEW_FILE)?;
-        match copy
-            .query(scope, "PRAGMA quick_check(1)", &[])?
-            .first()
-            .map(|row| row.text(0))
-        {
-            Some(Ok("ok")) => Ok(()),
-            _ => Err(HistoryError::Damaged),
-        }
+        Ok(())
     };
     copy_file(Scope::Catalog, &mut copy)?;
+    let is_listed = |id: i64| {
+        let sql = "SELECT 1 FROM {partitions} WHERE id = $1";
+        let rows =
+            Sqlite::open(directory, false, TIMEOUT)?.query(Scope::Catalog, sql, &[id.into()]);
+        rows.map(|rows| !rows.is_empty())
+    };
     let mut events = 0;
     for row in copy.query(
         Scope::Catalog,
@@ -347,7 +357,7 @@ pub fn back_up(directory: &Path, target: &Path) -> Result<u64> {
         let scope = Scope::Partition(row.int(0)?);
         match copy_file(scope, &mut copy) {
             // Retention has removed it meanwhile.
-            Err(HistoryError::PartitionMissing(_)) => drop(copy.query(
+            Err(HistoryError::PartitionMissing(id)) if !is_listed(id)? => drop(copy.query(
                 Scope::Catalog,
                 "DELETE FROM {partitions} WHERE id = $1",
                 &row.0,
@@ -359,5 +369,5 @@ pub fn back_up(directory: &Path, target: &Path) -> Result<u64> {
             }
         }
     }
-    Ok(events)
+    crate::repair::find_damage(target, None)?.map_or(Ok(events), |_| Err(HistoryError::Damaged))
 }

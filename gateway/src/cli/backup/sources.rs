@@ -19,6 +19,7 @@ use crate::http::admin::backup::{
     EARLIER_MEDIA_TYPE, INCLUDED_HEADER, MEDIA_TYPE, OMITTED_HEADER, PATH,
 };
 use crate::http::client::download::Download;
+use crate::recovery::store::LocalStore;
 use crate::service::stores::StorePair;
 
 /// The maximum number of bytes of an error response that are printed.
@@ -79,12 +80,8 @@ pub(super) fn open(admin: &AdminAddress) -> Result<Vec<BackupSource>, AdminClien
 
 fn directory_of(store: BackupStore, settings: &Settings) -> Option<PathBuf> {
     match store {
-        BackupStore::Data => {
-            let backend = &settings.backend;
-            let directory = backend.store.directory().or(backend.queue.directory());
-            directory.map(Path::to_owned)
-        }
-        BackupStore::Parking => settings.worker.sections.parking_directory(),
+        BackupStore::Data => LocalStore::Data.directory(settings),
+        BackupStore::Parking => LocalStore::Parking.directory(settings),
     }
 }
 

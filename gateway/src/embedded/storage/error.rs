@@ -3,9 +3,18 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+pub const REPAIR_HINT: &str =
+    "\nhint: stop Hookgate and run `hookgate repair`, which keeps the intact events";
+
+/// Returns whether an error means that a file is damaged, cut short or gone.
+fn is_damage(error: &io::Error) -> bool {
+    use io::ErrorKind::{InvalidData, NotFound, UnexpectedEof};
+    matches!(error.kind(), InvalidData | NotFound | UnexpectedEof)
+}
+
 /// An I/O error, or damage, in one file.
 #[derive(Debug, thiserror::Error)]
-#[error("{}: {reason}", path.display())]
+#[error("{}: {reason}{}", path.display(), if is_damage(reason) { REPAIR_HINT } else { "" })]
 pub struct FileError {
     pub path: PathBuf,
     pub reason: io::Error,

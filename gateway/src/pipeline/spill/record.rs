@@ -111,6 +111,11 @@ pub(super) fn encode(work: &PendingEvent) -> Bytes {
     bytes.into()
 }
 
+/// Returns whether an object of the spill does not match its digest.
+pub(crate) fn is_damaged_spill(object: Bytes) -> bool {
+    matches!(SpillRecord::decode(object), Err(RecordFault::Damaged))
+}
+
 fn take_line(bytes: &mut Bytes) -> Result<Bytes, RecordFault> {
     Ok(bytes.split_to(
         bytes

@@ -138,26 +138,27 @@ impl RecordFile {
         Ok(records)
     }
 
-    fn visit(
-        &self,
-        block: usize,
-        mut visit: impl FnMut(EncodedRecord<'_>),
-    ) -> Result<(), FileError> {
+    fn visit(&self, block: usize, visit: impl FnMut(EncodedRecord<'_>)) -> Result<(), FileError> {
         let (start, end) = (self.bounds[block].0, self.bounds[block + 1].0);
-        let mut read = || {
+        let read = || {
             let length = u32::try_from(end - start).map_err(io::Error::other)?;
             let frame = self.seed.read(&self.file, start, length)?;
-            let (_, compressed) = decode::<BlockHeader>(&frame[HEADER..])?;
-            let records = lz4_flex::decompress_size_prepended(compressed);
-            let records = records.map_err(|error| damage(error.to_string()))?;
-            let mut rest = records.as_slice();
-            while !rest.is_empty() {
-                visit(EncodedRecord::take(&mut rest)?);
-            }
-            Ok(())
+            visit_block(&frame[HEADER..], visit)
         };
         read().map_err(FileError::at(&self.path))
     }
+}
+
+/// Visits the records in the payload of a block's frame.
+pub fn visit_block(payload: &[u8], mut visit: impl FnMut(EncodedRecord<'_>)) -> io::Result<()> {
+    let (_, compressed) = decode::<BlockHeader>(payload)?;
+    let records = lz4_flex::decompress_size_prepended(compressed);
+    let records = records.map_err(|error| damage(error.to_string()))?;
+    let mut rest = records.as_slice();
+    while !rest.is_empty() {
+        visit(EncodedRecord::take(&mut rest)?);
+    }
+    Ok(())
 }
 
 /// Writes a new [`RecordFile`].

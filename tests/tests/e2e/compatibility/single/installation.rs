@@ -78,7 +78,16 @@ impl Installation {
         // `-m` gives the files the current time, because large bodies expire by the age of their file.
         let mut tar = Command::new("tar");
         tar.arg("-xmzf").arg(installation.fixtures.join(archive));
-        succeed(tar.current_dir(installation.path())).await;
+        if archive.starts_with("backup") {
+            let backup = installation.path().join("backup");
+            fs::create_dir(&backup).unwrap();
+            succeed(tar.current_dir(backup)).await;
+            installation.run("restore backup").await;
+        } else {
+            succeed(tar.current_dir(installation.path())).await;
+            let report = installation.run("repair").await;
+            assert!(report.ends_with(b"No damage was found.\n"));
+        }
         installation.remote.load(&installation.fixtures).await;
         if store == ParkingStore::Postgres {
             installation.run("migrate").await;

@@ -1,0 +1,106 @@
+//! Repairs a history whose files are damaged or missing.
+
+use std::fs;
+use std::path::Path;
+
+use super::*;
+use crate::repair::{find_damage, salvage};
+
+const EVENTS: usize = 400;
+const PAGE: usize = 8192;
+
+/// Calls `damage` with a history's partition and repairs it. Returns the number of events left, and whether it has a gap.
+fn repaired(damage: impl FnOnce(&Path)) -> (usize, bool) {
+    let site = Site::sqlite();
+    let records: Vec<_> = (0..EVENTS as u64)
+        .map(|n| Sample::new(&format!("order-{n:03}"), n).record())
+        .collect();
+    site.store().write(&records).unwrap();
+    let directory = site.location.directory().unwrap();
+    assert_eq!(find_damage(directory, None).unwrap(), None);
+    damage(&directory.join(format!("{}.sqlite", START + 1)));
+    assert!(find_damage(directory, None).unwrap().is_some());
+
+    let staged = tempfile::tempdir().unwrap();
+    salvage(directory, staged.path(), &mut Vec::new()).unwrap();
+    for file in fs::read_dir(staged.path()).unwrap().flatten() {
+        fs::copy(file.path(), directory.join(file.file_name())).unwrap();
+    }
+    assert_eq!(find_damage(directory, None).unwrap(), None);
+    let mut store = site.store();
+    store.write(&[Sample::new("new", 1000).record()]).unwrap();
+    assert_eq!(timelines(&mut store, "new").len(), 1);
+    (
+        ids(&mut store, &Filter::default()).len() - 1,
+        !store.gaps(START, START + DAY).unwrap().is_empty(),
+    )
+}
+
+#[test]
+fn the_events_before_between_and_after_erased_pages_are_kept() {
+    let mut erased = 0;
+    let result = repaired(|partition| {
+        let mut bytes = fs::read(partition).unwrap();
+        let is_leaf_of_events =
+            |page: &&mut [u8]| page[0] == 10 && String::from_utf8_lossy(page).contains("order-");
+        for page in bytes
+            .chunks_mut(PAGE)
+            .filter(is_leaf_of_events)
+            .skip(1)
+            .step_by(3)
+            .take(2)
+        {
+            erased += usize::from(u16::from_be_bytes([page[3], page[4]]));
+            page.fill(0);
+        }
+        fs::write(partition, bytes).unwrap();
+    });
+    assert_eq!(result, (EVENTS - erased, true));
+}
+
+#[test]
+fn a_changed_payload_or_a_lost_end_leaves_the_events() {
+    let changes: [fn(&mut Vec<u8>); 2] = [
+        |bytes| bytes.truncate(bytes.len() - 2 * PAGE),
+        |bytes| {
+            let frame = bytes
+                .windows(4)
+                .rposition(|start| start == [0x28, 0xb5, 0x2f, 0xfd])
+                .unwrap();
+            bytes[frame + 60] ^= 1;
+        },
+    ];
+    for change in changes {
+        let (events, _) = repaired(|partition| {
+            let mut bytes = fs::read(partition).unwrap();
+            change(&mut bytes);
+            fs::write(partition, bytes).unwrap();
+        });
+        assert_eq!(events, EVENTS);
+    }
+}
+
+#[test]
+fn a_missing_or_empty_partition_becomes_a_gap() {
+    assert_eq!(
+        repaired(|partition| fs::remove_file(partition).unwrap()),
+        (0, true)
+    );
+    assert_eq!(
+        repaired(|partition| fs::write(partition, "").unwrap()),
+        (0, true)
+    );
+}
+
+#[test]
+fn the_catalog_is_rebuilt_from_the_partitions() {
+    let overwrite =
+        |partition: &Path| fs::write(partition.with_file_name(CATALOG), [7; PAGE]).unwrap();
+    assert_eq!(repaired(overwrite), (EVENTS, false));
+    let remove = |partition: &Path| {
+        fs::remove_file(partition.with_file_name(CATALOG)).unwrap();
+        let location = Location::Directory(partition.with_file_name(""));
+        assert!(HistoryStore::create(&location).is_err());
+    };
+    assert_eq!(repaired(remove), (EVENTS, false));
+}

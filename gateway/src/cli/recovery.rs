@@ -1,0 +1,146 @@
+//! `hookgate restore` and `hookgate repair`: their arguments, progress and results.
+
+use std::io::Write;
+use std::path::{Path, PathBuf};
+use std::sync::mpsc::{self, RecvTimeoutError, Sender};
+use std::thread;
+use std::time::Instant;
+
+use super::ConfigFile;
+use super::admin_client::{AdminClientError, exit_code, running_config};
+use super::backup::{PROGRESS, size};
+use crate::config::Settings;
+use crate::recovery::restore::RestoreRequest;
+use crate::recovery::store::LocalStore;
+use crate::recovery::{self, RecoveryError, RecoveryOutput};
+
+pub(super) const RESTORE_HELP: &str = "\
+Examples:
+  hookgate restore /var/backups/hookgate/monday
+  hookgate restore --only parking --force /var/backups/hookgate/monday
+
+Exit codes:
+  0   the stores are restored
+  1   a store is in use or has files, the backup is damaged, or its encryption key is missing
+  78  configuration error";
+
+pub(super) const REPAIR_HELP: &str = "\
+Examples:
+  hookgate repair --dry-run
+  hookgate repair
+
+Exit codes:
+  0   the stores are intact or repaired, even if events are lost
+  1   a store is in use, or cannot be repaired
+  78  configuration error";
+
+/// The arguments of `restore`.
+#[derive(Debug, clap::Args)]
+pub struct RestoreCommand {
+    /// The directory that `backup` has written
+    #[arg(value_name = "DIR")]
+    directory: PathBuf,
+    #[command(flatten)]
+    file: ConfigFile,
+    /// Restore only these stores, separated by commas; `data` and `parking` include `payloads`
+    #[arg(long, value_name = "STORE", value_enum, value_delimiter = ',')]
+    only: Vec<LocalStore>,
+    /// Replace stores that have files, and move those files aside
+    #[arg(long)]
+    force: bool,
+}
+
+/// The arguments of `repair`.
+#[derive(Debug, clap::Args)]
+pub struct RepairCommand {
+    #[command(flatten)]
+    file: ConfigFile,
+    /// List what a repair would keep and lose, without changing the stores
+    #[arg(long)]
+    dry_run: bool,
+}
+
+pub(super) fn restore(command: &RestoreCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
+    run(&command.file, out, err, |settings, output| {
+        let request = RestoreRequest {
+            settings,
+            backup: &command.directory,
+            only: &command.only,
+            force: command.force,
+            output,
+        };
+        request.run().map(|()| "The restore is complete.")
+    })
+}
+
+pub(super) fn repair(command: &RepairCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
+    run(&command.file, out, err, |settings, output| {
+        Ok(
+            match recovery::repair::repair(settings, command.dry_run, output)? {
+                false => "No damage was found.",
+                true if command.dry_run => "This was a dry run, and nothing was changed.",
+                true => {
+                    "The repair is complete. If events were lost, see docs/operations/one-machine.md#repair."
+                }
+            },
+        )
+    })
+}
+
+enum RecoveryUpdate {
+    Line(String),
+    Step(String, Option<PathBuf>),
+}
+
+impl RecoveryOutput for Sender<RecoveryUpdate> {
+    fn line(&self, text: String) {
+        let _ = self.send(RecoveryUpdate::Line(text));
+    }
+
+    fn step(&self, text: String, directory: Option<&Path>) {
+        let _ = self.send(RecoveryUpdate::Step(text, directory.map(Path::to_owned)));
+    }
+}
+
+/// Runs `work` on a thread, and prints its results, its progress and the conclusion that it returns.
+fn run(
+    file: &ConfigFile,
+    out: &mut dyn Write,
+    err: &mut dyn Write,
+    work: impl FnOnce(&Settings, &dyn RecoveryOutput) -> Result<&'static str, RecoveryError> + Send,
+) -> u8 {
+    let began = Instant::now();
+    let (sender, updates) = mpsc::channel::<RecoveryUpdate>();
+    let result = thread::scope(|scope| {
+        let worker = scope.spawn(move || {
+            let (loaded, _) = running_config(&file.config).map_err(AdminClientError::Config)?;
+            sender.line(work(&loaded.settings, &sender)?.to_owned());
+            Ok(())
+        });
+        let mut step = ("preparing".to_owned(), None);
+        loop {
+            match updates.recv_timeout(PROGRESS) {
+                Ok(RecoveryUpdate::Line(text)) => writeln!(out, "{text}")?,
+                Ok(RecoveryUpdate::Step(text, directory)) => step = (text, directory),
+                Err(RecvTimeoutError::Timeout) => {
+                    let written = step
+                        .1
+                        .as_deref()
+                        .map_or_else(|| "still running".to_owned(), size);
+                    let _ = writeln!(
+                        err,
+                        "{}: {written} after {} s",
+                        step.0,
+                        began.elapsed().as_secs()
+                    );
+                    let _ = err.flush();
+                }
+                Err(RecvTimeoutError::Disconnected) => break,
+            }
+        }
+        worker
+            .join()
+            .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    });
+    exit_code(result, err)
+}

@@ -1,0 +1,267 @@
+//! Tests `hookgate restore` and `hookgate repair` with the package's layout, in which `data` contains the other stores.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::PathBuf;
+
+use super::*;
+
+const STORES: &str = "[parking]\npath = 'data/parking'\n[payloads]\ndirectory = 'data/payloads'\n\
+    [history]\npath = 'data/history'\n[api]\npath = 'data/control'\nadmin_token = 'file:admin.key'\n\
+    encryption_keys = ['file:encryption.key']\n";
+const KEY: &str = "the key that encrypts the tenants of this test";
+const PARKING: &str = "data/parking/parking.redb";
+const SEGMENT: &str = "data/segments/0000000000.segment";
+
+/// Starts a gateway that has an API tenant, and `a1` to `a3` in the backlog of a paused destination.
+async fn with_backlog() -> (Site, Application, Gateway) {
+    let application = Application::start().await;
+    let site = Site::new(&format!(
+        "{STORES}listen = '127.0.0.1:{}'\n{}",
+        world::port(),
+        application.tenant("acme", "")
+    ));
+    site.write("encryption.key", KEY);
+    site.write("admin.key", "the-admin-token-of-this-test");
+    let gateway = site.serve().await;
+    site.run("tenants create shop", 0).await;
+    site.run("destinations pause acme/app", 0).await;
+    send_marked(&gateway, ["a1", "a2", "a3"]).await;
+    dequeued(&gateway).await;
+    (site, application, gateway)
+}
+
+async fn send_marked(gateway: &Gateway, ids: [&str; 3]) -> Vec<u16> {
+    let mut statuses = Vec::new();
+    for id in ids {
+        let order = world::order("acme/orders", SECRET, id, "a", &format!("note-{id}"));
+        statuses.push(
+            Connection::to(gateway.ingress)
+                .deliver(&order)
+                .await
+                .unwrap()
+                .status,
+        );
+    }
+    statuses
+}
+
+async fn delivers(site: &Site, application: &Application, expected: &[&str]) -> Gateway {
+    let gateway = site.serve().await;
+    assert_contains(&site.run("tenants list", 0).await, "shop");
+    assert_eq!(application.mock.calls(), 0);
+    site.run("destinations resume acme/app", 0).await;
+    application.receives(expected).await;
+    emptied(&gateway).await;
+    gateway
+}
+
+/// Changes one bit in each occurrence of `text`.
+fn damage(site: &Site, file: &str, text: &str) {
+    use std::os::unix::fs::FileExt as _;
+    let path = site.path().join(file);
+    let file = fs::File::options().write(true).open(&path).unwrap();
+    for (offset, bytes) in (0..).zip(fs::read(path).unwrap().windows(text.len())) {
+        if bytes == text.as_bytes() {
+            file.write_all_at(&[bytes[0] ^ 1], offset).unwrap();
+        }
+    }
+}
+
+/// Returns the contents of all files below a directory.
+fn files(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+    let mut found = BTreeMap::new();
+    for path in fs::read_dir(directory)
+        .unwrap()
+        .map(|entry| entry.unwrap().path())
+    {
+        if path.is_dir() {
+            found.extend(files(&path));
+        } else {
+            found.insert(path.clone(), fs::read(path).unwrap());
+        }
+    }
+    found
+}
+
+fn assert_kept(before: &BTreeMap<PathBuf, Vec<u8>>, directory: &Path) {
+    let after = files(directory);
+    for (path, bytes) in before {
+        assert!(
+            after.values().any(|kept| kept == bytes),
+            "{} is gone",
+            path.display()
+        );
+    }
+}
+
+/// Runs a command, and kills it after some steps. Returns false if it finishes first.
+async fn is_killed(site: &Site, arguments: &str, steps: usize) -> bool {
+    let mut command = gateway::command(site.path());
+    command.args(arguments.split(' ')).envs(ENVIRONMENT);
+    command.env(
+        "FAILPOINTS",
+        format!("inside-replacement={steps}*off->return"),
+    );
+    let output = command.output().await.unwrap();
+    assert!(matches!(output.status.code(), None | Some(0)), "{output:?}");
+    !output.status.success()
+}
+
+/// Runs the commands below a heading of the manual, with the test's directory in place of the system's.
+async fn follow_manual(site: &Site, heading: &str) -> String {
+    let manual = include_str!("../../../../docs/operations/one-machine.md");
+    let section = manual.split_once(&format!("# {heading}\n")).unwrap().1;
+    let mut printed = String::new();
+    for line in section.split("```").nth(1).unwrap().lines().skip(1) {
+        let line = line
+            .replace("/etc/hookgate/", "")
+            .replace("/var/backups/hookgate/", "");
+        printed += &site.run(line.strip_prefix("hookgate ").unwrap(), 0).await;
+    }
+    printed
+}
+
+#[tokio::test]
+async fn the_manuals_procedure_restores_a_lost_disk() {
+    let (site, application, gateway) = with_backlog().await;
+    until("the history has the events", async || {
+        site.run("history search", 0).await.contains("a3")
+    })
+    .await;
+    follow_manual(&site, "Backup").await;
+    for command in ["restore monday --force", "repair"] {
+        assert_contains(&site.run(command, 1).await, "stop Hookgate");
+    }
+    gateway.kill().await.unwrap();
+    fs::remove_dir_all(site.path().join("data")).unwrap();
+    let backup = files(&site.path().join("monday"));
+
+    site.write("encryption.key", &KEY.to_uppercase());
+    assert_contains(&site.run("restore monday", 1).await, "encryption.key");
+    assert!(files(&site.path().join("data")).is_empty());
+    site.write("encryption.key", KEY);
+    assert_contains(
+        &follow_manual(&site, "Restore").await,
+        "encryption.key (present)",
+    );
+    assert!(files(&site.path().join("monday")).eq(&backup));
+    let gateway = delivers(&site, &application, &["acme a1", "acme a2", "acme a3"]).await;
+    assert_contains(&site.run("history search", 0).await, "a3");
+    assert_eq!(
+        send_marked(&gateway, ["a1", "a3", "a4"]).await,
+        [200, 200, 202]
+    );
+}
+
+#[tokio::test]
+async fn a_rejected_restore_changes_nothing_and_one_store_can_be_restored_alone() {
+    let (site, application, gateway) = with_backlog().await;
+    gateway.terminate().await.unwrap();
+    site.run("backup copy", 0).await;
+    fs::remove_file(site.path().join(PARKING)).unwrap();
+    let before = files(&site.path().join("data"));
+    assert_contains(&site.run("repair", 1).await, "--only parking");
+    assert_contains(&site.run("restore copy", 1).await, "--only parking");
+    damage(&site, &format!("copy/{SEGMENT}"), "note-a1");
+    assert_contains(&site.run("restore copy --force", 1).await, "its digest");
+    // The backups of earlier releases have no digests.
+    fs::remove_file(site.path().join("copy/SHA256SUMS")).unwrap();
+    assert_contains(&site.run("restore copy --force", 1).await, "wrong checksum");
+    assert!(files(&site.path().join("data")).eq(&before));
+    site.run("restore copy --only parking", 0).await;
+    delivers(&site, &application, &["acme a1", "acme a2", "acme a3"]).await;
+}
+
+#[tokio::test]
+async fn a_killed_restore_prevents_a_start_until_it_is_run_again() {
+    let (site, application, gateway) = with_backlog().await;
+    site.run("backup copy", 0).await;
+    send(&gateway, "acme", "a4").await;
+    gateway.kill().await.unwrap();
+    let before = files(&site.path().join("data"));
+    let restore = "restore copy --force";
+    // The first kill precedes the commit. After the second, each run gets one step further.
+    for steps in [2, 10] {
+        assert!(is_killed(&site, restore, steps).await);
+        assert_contains(&site.run("serve", 1).await, "has not finished");
+    }
+    while is_killed(&site, restore, 1).await {
+        assert_contains(&site.run("backup other", 1).await, "has not finished");
+    }
+    assert_kept(&before, &site.path().join("data"));
+    delivers(&site, &application, &["acme a1", "acme a2", "acme a3"]).await;
+    assert_eq!(application.mock.calls(), 3);
+}
+
+#[tokio::test]
+async fn a_repair_keeps_the_intact_events_of_all_stores_even_if_it_is_killed() {
+    let (site, application, gateway) = with_backlog().await;
+    gateway.terminate().await.unwrap();
+    let mut command = gateway::command(site.path());
+    command
+        .args(["serve", "--role", "gateway"])
+        .envs(ENVIRONMENT);
+    let gateway = Gateway::spawn(command, site.path()).await.unwrap();
+    send_marked(&gateway, ["a4", "a5", "a6"]).await;
+    damage(&site, SEGMENT, "note-a5");
+    for (command, code) in [("events list", 1), ("backup copy", 1), ("check", 0)] {
+        assert_contains(&site.run(command, code).await, "`hookgate repair`");
+    }
+    gateway.terminate().await.unwrap();
+    damage(&site, PARKING, "note-a1");
+    let data = site.path().join("data");
+    fs::remove_file(files(&data.join("history")).keys().next().unwrap()).unwrap();
+    for command in ["serve", "history search"] {
+        assert_contains(&site.run(command, 1).await, "`hookgate repair`");
+    }
+    let report = site.run("check", 0).await;
+    assert_eq!(report.matches("`hookgate repair`").count(), 3, "{report}");
+
+    let before = files(&data);
+    let report = site.run("repair --dry-run", 0).await;
+    for loss in [
+        "acme/orders/a1",
+        "acme/orders/a5",
+        "keeps 2 of its 3",
+        "history: lost all",
+    ] {
+        assert_contains(&report, loss);
+    }
+    assert!(files(&data).eq(&before));
+    assert!(is_killed(&site, "repair", 8).await);
+    assert_contains(
+        &site.run("serve", 1).await,
+        "`hookgate repair` has not finished",
+    );
+    site.run("repair", 0).await;
+    assert_kept(&before, &data);
+    assert_contains(&site.run("repair", 0).await, "No damage");
+    let gateway = delivers(
+        &site,
+        &application,
+        &["acme a2", "acme a3", "acme a4", "acme a6"],
+    )
+    .await;
+    assert_eq!(
+        send_marked(&gateway, ["a4", "a5", "a6"]).await,
+        [200, 202, 200]
+    );
+    site.run("backup copy", 0).await;
+}
+
+#[tokio::test]
+async fn a_parking_file_without_its_header_still_yields_its_events() {
+    let (site, application, gateway) = with_backlog().await;
+    gateway.terminate().await.unwrap();
+    let mut bytes = fs::read(site.path().join(PARKING)).unwrap();
+    bytes[..4096].fill(0);
+    fs::write(site.path().join(PARKING), bytes).unwrap();
+    assert_contains(&site.run("serve", 1).await, "`hookgate repair`");
+    assert_contains(&site.run("repair", 0).await, "`hookgate parked retry`");
+    let _gateway = site.serve().await;
+    site.run("parked retry acme.orders.a", 0).await;
+    application
+        .receives(&["acme a1", "acme a2", "acme a3"])
+        .await;
+}
