@@ -284,9 +284,9 @@ fn open_worker(
 /// Applies the settings of the payload store and backpressure to a new gateway.
 fn configure(gateway: &mut Gateway<Backends>, loaded: &LoadedConfig) {
     let settings = &loaded.settings;
-    let mut problems = loaded.problems.none();
-    problems.add_all(stores::prepare_directories(settings));
-    log(&problems);
+    for problem in stores::prepare_directories(settings) {
+        tracing::warn!(target: target::SERVE, hint = problem.hint.as_deref(), "{problem}");
+    }
     // In the worker role the gateway's queue is in memory, and must not receive the spill.
     let payloads = settings
         .payloads

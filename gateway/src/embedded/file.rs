@@ -63,6 +63,8 @@ impl Format {
                     .iter()
                     .any(|file| has_contents(&log.join(file.name())).unwrap_or(true)));
         let format = match fs::read_to_string(&marker) {
+            // All files have been emptied, which is a loss and not another format.
+            Ok(found) if found.is_empty() && !has_redb && !has_log => Self::Log,
             Ok(found) => {
                 let known = [Self::Redb, Self::Log]
                     .into_iter()
