@@ -66,17 +66,20 @@ impl BackupManifest {
             .any(|(path, _)| path.starts_with(store.name()))
     }
 
-    /// Describes the first file in the copy of a store that is missing or different.
-    pub fn find_difference(&self, copy: &StoreDirectory) -> Option<String> {
-        self.0.iter().find_map(|(path, expected)| {
-            match digest(&copy.path.join(path.strip_prefix(copy.store.name()).ok()?)) {
-                Ok(found) if found == *expected => None,
-                Ok(_) => Some(format!(
-                    "{} does not match its digest in {MANIFEST}",
-                    path.display()
-                )),
-                Err(error) => Some(format!("cannot read {}: {error}", path.display())),
-            }
-        })
+    /// Returns the name and a description of each file in the copy of a store that is missing or different.
+    pub fn differences(&self, copy: &StoreDirectory) -> Vec<(PathBuf, String)> {
+        let mut differences = Vec::new();
+        for (path, expected) in &self.0 {
+            let Ok(name) = path.strip_prefix(copy.store.name()) else {
+                continue;
+            };
+            let reason = match digest(&copy.path.join(name)) {
+                Ok(found) if found == *expected => continue,
+                Ok(_) => format!("{} does not match its digest in {MANIFEST}", path.display()),
+                Err(error) => format!("cannot read {}: {error}", path.display()),
+            };
+            differences.push((name.to_owned(), reason));
+        }
+        differences
     }
 }

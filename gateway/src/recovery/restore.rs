@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::OpenOptionsExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use hookgate_control::{ControlStore, EncryptionKey, Keyring, Location};
 
@@ -187,7 +187,11 @@ impl RestoreRequest<'_> {
     ) -> Result<String, RecoveryError> {
         let store = staged.store.name();
         self.output.step(format!("verifying {store}"), None);
-        let found = match manifest.find_difference(staged) {
+        let (different, reasons): (BTreeSet<_>, Vec<_>) =
+            manifest.differences(staged).into_iter().unzip();
+        // Payloads cannot be left out of a restore of the queue, so one damaged object must not prevent that.
+        let is_implied = !self.only.is_empty() && !self.only.contains(&staged.store);
+        let found = match reasons.into_iter().next().filter(|_| !is_implied) {
             None if staged.store == LocalStore::Payloads => None,
             None if staged.has_contents()? => damage::find(staged)?,
             None => Some("its files are missing or empty".to_owned()),
@@ -203,7 +207,10 @@ impl RestoreRequest<'_> {
                 redb_file::keep_parking_id(self.settings, &staged.path)?;
                 BackupStore::Parking.check_copy(&staged.path)?
             }
-            LocalStore::Payloads => counted(self.keep_new_objects(staged, current)?, "new object"),
+            LocalStore::Payloads => counted(
+                self.keep_new_objects(staged, current, different)?,
+                "new object",
+            ),
             LocalStore::History => counted(staged.names()?.len() as u64 - 1, "partition"),
             LocalStore::Control => self.verify_keys(&staged.path)?,
         })
@@ -214,18 +221,21 @@ impl RestoreRequest<'_> {
         &self,
         staged: &StoreDirectory,
         current: &StoreDirectory,
+        mut damaged: BTreeSet<PathBuf>,
     ) -> Result<u64, RecoveryError> {
-        let damaged = damage::damaged_objects(&staged.path)?;
+        damaged.extend(damage::damaged_objects(&staged.path)?);
+        for name in &damaged {
+            self.output.line(format!(
+                "payloads: left out {}, which is damaged or missing",
+                name.display()
+            ));
+        }
         let mut kept = 0;
         for name in staged.files()? {
             let new = staged.path.join(&name);
             let old = current.path.join(&name);
-            if damaged.contains(&name) {
-                self.output.line(format!(
-                    "payloads: left out {}, which is damaged",
-                    name.display()
-                ));
-            } else if !old.exists() || (self.force && digest(&old).ok() != digest(&new).ok()) {
+            let is_needed = !old.exists() || (self.force && digest(&old).ok() != digest(&new).ok());
+            if is_needed && !damaged.contains(&name) {
                 kept += 1;
                 continue;
             }

@@ -174,6 +174,25 @@ async fn a_rejected_restore_changes_nothing_and_one_store_can_be_restored_alone(
 }
 
 #[tokio::test]
+async fn a_damaged_object_in_a_backup_costs_only_that_object() {
+    let (site, _application, gateway) = with_backlog().await;
+    gateway.terminate().await.unwrap();
+    let kept = site.path().join("data/payloads/kept");
+    fs::create_dir_all(&kept).unwrap();
+    for name in ["first", "second"] {
+        fs::write(kept.join(name), "body").unwrap();
+    }
+    site.run("backup copy", 0).await;
+    fs::remove_dir_all(site.path().join("data")).unwrap();
+    damage(&site, "copy/payloads/kept/first", "body");
+    assert_contains(&site.run("restore copy", 1).await, "`--only`");
+    let report = site.run("restore copy --only data,parking", 0).await;
+    assert_contains(&report, "left out kept/first");
+    assert!(!kept.join("first").exists());
+    assert!(kept.join("second").exists());
+}
+
+#[tokio::test]
 async fn a_killed_restore_prevents_a_start_until_it_is_run_again() {
     let (site, application, gateway) = with_backlog().await;
     site.run("backup copy", 0).await;
