@@ -7,6 +7,7 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use hookgate_control::{ControlStore, EncryptionKey, Keyring, Location};
+use hookgate_payloads::LARGE;
 
 use super::manifest::{BackupManifest, digest};
 use super::replacement::{Replacement, ReplacementPlan, create_directory};
@@ -56,6 +57,13 @@ impl RestoreRequest<'_> {
                 let contents = self.verify(&staged, store, &manifest)?;
                 self.output
                     .line(format!("{}: verified {contents}", store.store.name()));
+            }
+            // An empty directory would count as lost, even if the backup has no objects.
+            if let Some(payloads) = selected
+                .iter()
+                .find(|directory| directory.store == LocalStore::Payloads)
+            {
+                create_directory(&payloads.path.join(LARGE))?;
             }
             replacement.commit(self.output)?;
         }

@@ -146,6 +146,8 @@ async fn the_manuals_procedure_restores_a_lost_disk() {
         "encryption.key (present)",
     );
     assert!(files(&site.path().join("monday")).eq(&backup));
+    let report = site.run("check", 0).await;
+    assert!(!report.contains("missing or empty"), "{report}");
     let gateway = delivers(&site, &application, &["acme a1", "acme a2", "acme a3"]).await;
     assert_contains(&site.run("history search", 0).await, "a3");
     assert_eq!(
