@@ -17,6 +17,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
 use hookgate_consumer::hosted::parking_file::UNFINISHED;
+use hookgate_payloads::LARGE;
 use hookgate_process::clock::{Clock as _, SystemClock};
 use hookgate_process::directory::create_private_directory;
 use serde::{Deserialize, Serialize};
@@ -178,6 +179,9 @@ impl Replacement {
         let Some(originals) = &plan.originals else {
             return Ok(());
         };
+        if plan.backup.is_some() {
+            self.link_bodies(originals)?;
+        }
         for store in &self.stores {
             let originals = store.path.join(originals);
             let staged = work_directory(store, STAGED);
@@ -208,6 +212,26 @@ impl Replacement {
                     store.store.name(),
                     originals.display()
                 ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds the large bodies to the originals if the queue is about to be replaced. The gateway would otherwise remove those
+    /// that only the previous queue refers to.
+    fn link_bodies(&self, originals: &str) -> Result<(), RecoveryError> {
+        let find = |store: LocalStore| self.stores.iter().find(|other| other.store == store);
+        let replaces_queue =
+            find(LocalStore::Data).is_some_and(|data| work_directory(data, STAGED).path.exists());
+        let Some(payloads) = find(LocalStore::Payloads).filter(|_| replaces_queue) else {
+            return Ok(());
+        };
+        for name in payloads.files()? {
+            if name.starts_with(LARGE) {
+                let link = payloads.path.join(originals).join(&name);
+                create_directory(&parent(&link))?;
+                // The link may exist after a kill, and not every file system has links.
+                let _ = fs::hard_link(payloads.path.join(&name), link);
             }
         }
         Ok(())

@@ -12,6 +12,7 @@ use super::backends::Backends;
 use crate::embedded::Embedded;
 use crate::embedded::pointers::PointerScan;
 use crate::pipeline::Gateway;
+use crate::spill::DAMAGED;
 use crate::telemetry::target;
 
 const INTERVAL: Duration = Duration::from_secs(3);
@@ -74,6 +75,8 @@ impl BodyCollector {
         uploads.forget_finished();
         let mut bodies = self.directory.unshared_bodies()?;
         bodies.retain(|body| body.is_fetched || !self.keeps_unfetched);
+        // These are the originals that a repair has set aside.
+        bodies.retain(|body| !body.sha256.ends_with(DAMAGED));
         if bodies.is_empty() {
             self.unused.clear();
             return Ok(());

@@ -195,6 +195,21 @@ async fn a_damaged_object_in_a_backup_costs_only_that_object() {
 }
 
 #[tokio::test]
+async fn a_replaced_queue_keeps_its_large_bodies() {
+    let (site, _application, gateway) = with_backlog().await;
+    gateway.terminate().await.unwrap();
+    site.run("backup copy", 0).await;
+    let payloads = site.path().join("data/payloads");
+    let large = payloads.join("large");
+    fs::create_dir_all(&large).unwrap();
+    fs::write(large.join("later"), "body").unwrap();
+    let before = files(&large);
+    site.run("restore copy --force", 0).await;
+    fs::remove_file(large.join("later")).unwrap();
+    assert_kept(&before, &payloads);
+}
+
+#[tokio::test]
 async fn a_killed_restore_prevents_a_start_until_it_is_run_again() {
     let (site, application, gateway) = with_backlog().await;
     site.run("backup copy", 0).await;
