@@ -19,7 +19,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use hookgate_consumer::hosted::parking_file::UNFINISHED;
 use hookgate_payloads::LARGE;
 use hookgate_process::clock::{Clock as _, SystemClock};
-use hookgate_process::directory::create_private_directory;
+use hookgate_process::directory::{STORE_ID, create_private_directory};
 use serde::{Deserialize, Serialize};
 
 use super::lock::StoreLocks;
@@ -199,6 +199,11 @@ impl Replacement {
                     if replaces_all || staged.path.join(main_file(&name)).exists() {
                         rename(&store.path.join(&name), &originals.join(&name))?;
                     }
+                }
+                // Without an id, a restored directory gets the one that the queue has recorded.
+                let id_file = store.path.join(STORE_ID);
+                if plan.backup.is_some() && id_file.exists() {
+                    rename(&id_file, &originals.join(STORE_ID))?;
                 }
                 rename(&staged.path, &installing.path)?;
             }
