@@ -7,7 +7,7 @@ use super::PreparedMessage;
 /// The digest of a body, and its message, which lives as long as the delivery is in flight.
 type Upload = (String, Weak<PreparedMessage>);
 
-/// The uploads that have been in flight since the last call of [`Self::forget_finished`]. Before the first, none is tracked.
+/// The uploads that have been in flight since the last call of [`Self::take_finished`]. Before the first, none is tracked.
 #[derive(Default)]
 pub(crate) struct RecentUploads(OnceLock<Mutex<Vec<Upload>>>);
 
@@ -26,9 +26,12 @@ impl RecentUploads {
         }
     }
 
-    pub(crate) fn forget_finished(&self) {
+    /// Stops tracking the uploads whose deliveries have ended, and returns their digests.
+    pub(crate) fn take_finished(&self) -> Vec<String> {
         self.lock()
-            .retain(|(_, message)| message.strong_count() > 0);
+            .extract_if(.., |(_, message)| message.strong_count() == 0)
+            .map(|(digest, _)| digest)
+            .collect()
     }
 
     /// Runs `action` unless a recent upload has this digest. No upload begins meanwhile.

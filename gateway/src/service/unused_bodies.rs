@@ -29,6 +29,8 @@ pub(super) struct BodyCollector {
     directory: Directory,
     /// Whether other processes consume the queue. A worker without the store parks only the pointer, and needs the body later.
     keeps_unfetched: bool,
+    /// The digests that this process has uploaded. Any other body that was never fetched may belong to another queue.
+    uploaded: HashSet<String>,
     scan: PointerScan,
     /// The digests that were unused in the previous pass. The delay covers writes that have outlasted their requests.
     unused: HashSet<String>,
@@ -45,10 +47,11 @@ impl BodyCollector {
             directory: Directory::new(gateway.payloads.as_ref()?.location().directory()?),
             gateway: Arc::clone(gateway),
             keeps_unfetched: has_consumer_listener,
+            uploaded: HashSet::new(),
             scan: PointerScan::default(),
             unused: HashSet::new(),
         };
-        gateway.uploads.forget_finished();
+        gateway.uploads.take_finished();
         Some(collector)
     }
 
@@ -72,9 +75,16 @@ impl BodyCollector {
     /// Follows the path of a reference, from the upload through the queue to the history, so that none is missed as it moves.
     fn pass(&mut self) -> Result<(), Box<dyn Error>> {
         let uploads = &self.gateway.uploads;
-        uploads.forget_finished();
+        let mut uploaded = std::mem::take(&mut self.uploaded);
+        uploaded.extend(uploads.take_finished());
         let mut bodies = self.directory.unshared_bodies()?;
-        bodies.retain(|body| body.is_fetched || !self.keeps_unfetched);
+        if !self.keeps_unfetched {
+            self.uploaded = bodies
+                .iter()
+                .filter_map(|body| uploaded.take(&body.sha256))
+                .collect();
+        }
+        bodies.retain(|body| body.is_fetched || self.uploaded.contains(&body.sha256));
         // These are the originals that a repair has set aside.
         bodies.retain(|body| !body.sha256.ends_with(DAMAGED));
         if bodies.is_empty() {

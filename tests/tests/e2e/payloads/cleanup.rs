@@ -1,5 +1,6 @@
 //! Expired and orphaned objects are removed, and no others.
 
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::time::Duration;
 
@@ -75,27 +76,34 @@ async fn a_large_body_stays_until_its_message_is_gone() {
     let site = Site::new(&[DIRECTORY, SMALL_QUEUE]).await;
     let gateway = site.serve().await;
     accept(&gateway, &large_event("a1")).await;
-    let orphan = site.objects("large")[0].with_file_name("0".repeat(64));
+    let queued = site.objects("large").remove(0);
+    let [orphan, foreign] = ["0", "1"].map(|digit| queued.with_file_name(digit.repeat(64)));
+    create(&foreign);
     create(&orphan);
+    // A consumer has fetched the orphan.
+    fs::set_permissions(&orphan, fs::Permissions::from_mode(0o400)).unwrap();
     until("the orphan is removed", async || !orphan.exists()).await;
     let _gateway = site
         .restart(gateway, &[DIRECTORY, SMALL_QUEUE, DELIVER])
         .await;
     site.receives(&large_event("a1"), 1).await;
-    site.holds("large", 0).await;
+    until("the body is removed", async || !queued.exists()).await;
+    assert!(foreign.exists());
 }
 
 #[tokio::test]
 async fn with_other_consumers_only_a_fetched_body_is_removed_early() {
-    let site = Site::new(&[DIRECTORY, SMALL_QUEUE, LISTEN, DELIVER]).await;
-    let unfetched = site
-        .path()
-        .join("payloads/large/acme/events")
-        .join("0".repeat(64));
-    create(&unfetched);
-    let gateway = site.serve().await;
-    accept(&gateway, &large_event("a1")).await;
-    site.receives(&large_event("a1"), 1).await;
-    site.holds("large", 1).await;
-    assert!(unfetched.exists());
+    let routes = DELIVER.replace(
+        "{ to =",
+        "{ source = 'github', to = [] }, { source = 'events', to =",
+    );
+    let remaining = async |listener, count| {
+        let site = Site::new(&[DIRECTORY, SMALL_QUEUE, listener, &routes]).await;
+        let gateway = site.serve().await;
+        accept(&gateway, &github("dropped", 50_000)).await;
+        accept(&gateway, &large_event("a1")).await;
+        site.holds("large/acme/events", 0).await;
+        site.holds("large/acme/github", count).await;
+    };
+    tokio::join!(remaining("", 0), remaining(LISTEN, 1));
 }
