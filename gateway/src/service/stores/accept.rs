@@ -75,10 +75,12 @@ pub(crate) fn accept_parking_loss(pair: &StorePair) -> Result<Vec<String>, Ident
                     .mismatch()
                     .is_some_and(|kind| kind != StoreMismatch::QueueLost) =>
             {
-                if let Some(control) = found
-                    .queue
-                    .as_ref()
-                    .and_then(|queue| queue.control.as_ref())
+                // Only a foreign record needs replacing. A dropped table or schema cannot be written.
+                if found.parking.control.is_some()
+                    && let Some(control) = found
+                        .queue
+                        .as_ref()
+                        .and_then(|queue| queue.control.as_ref())
                 {
                     store.set_control_id(control).await?;
                 }

@@ -171,3 +171,26 @@ async fn a_fleet_keeps_its_tenants_until_the_store_is_restored_or_given_up() {
     Client::of(&new).onboard("acme", &application).await;
     send(&gateway, "acme", "a2").await;
 }
+
+#[tokio::test]
+async fn the_loss_of_a_database_with_the_parking_store_can_be_accepted() {
+    let application = Application::start().await;
+    let database = Postgres::shared().database().await.unwrap();
+    let sections = shared(&database.url) + "[parking]\ndatabase = 'main'\n";
+    let site = site_with(&sections);
+    site.run("migrate", 0).await;
+    let gateway = site.serve().await;
+    Client::of(&gateway).onboard("acme", &application).await;
+    until("the queue records the control store", async || {
+        let identity = std::fs::read(site.path().join("data/IDENTITY")).unwrap();
+        String::from_utf8_lossy(&identity).contains("\"control\":\"")
+    })
+    .await;
+    gateway.terminate().await.unwrap();
+
+    let _database = replace_with_empty(&database).await;
+    site.run("stores accept-loss parking", 0).await;
+    site.run("stores accept-loss control", 0).await;
+    site.run("migrate", 0).await;
+    recovers(&site.serve().await).await;
+}
