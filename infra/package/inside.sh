@@ -151,6 +151,7 @@ app.key root:hookgate-worker 0640
 worker.toml root:hookgate-worker 0640
 FILES
 rm -r /var/lib/hookgate/parking
+does runuser -u hookgate -- hookgate stores accept-loss parking --config /etc/hookgate/hookgate.toml
 start_application
 does systemctl enable --now hookgate hookgate-worker
 does gateway send acme/github --id separate
