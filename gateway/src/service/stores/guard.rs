@@ -13,7 +13,7 @@ use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep};
 
 use super::comparison::{StoreComparison, StoreMismatch};
-use super::pair::{IdentityError, StorePair, TIMEOUT};
+use super::pair::{IdentityError, QUEUE_MARKER, StorePair, TIMEOUT};
 use crate::config::Role;
 use crate::embedded::Embedded;
 use crate::embedded::identity::{QueueIdentity, RecordedParking};
@@ -224,7 +224,15 @@ async fn record(
     let sequence = found.used_sequence();
     pair.within(TIMEOUT, store.set_generation(generation, sequence))
         .await?;
+    let marker = pair
+        .parking_directory()
+        .filter(|_| pair.role == Role::Worker)
+        .map(|parking| parking.join(QUEUE_MARKER));
     let update = tokio::task::spawn_blocking(move || {
+        if let Some(marker) = marker {
+            // A failure must not prevent the queue's record, and the next record tries again.
+            let _ = std::fs::write(marker, "");
+        }
         QueueIdentity::update(&directory, |queue| {
             queue.used_sequence = sequence;
             queue.parking = Some(RecordedParking {

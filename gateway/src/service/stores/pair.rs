@@ -22,6 +22,10 @@ pub(super) const TIMEOUT: Duration = Duration::from_secs(3);
 /// The time limit for reading all keys of a shared parking store that has just responded.
 const SCAN_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// An empty file beside the parking file of a separate worker. It shows that the store belongs to an embedded queue,
+/// which a gateway cannot read from the store while the worker has it open.
+pub(super) const QUEUE_MARKER: &str = "HAS-QUEUE";
+
 /// The reason why the stores do not belong together, or why their records cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum IdentityError {
@@ -196,12 +200,20 @@ impl StorePair {
 
     /// Fails if opening the queue would create a database in place of a lost one.
     pub async fn expect_queue(&self) -> Result<(), IdentityError> {
-        if self.queue.as_deref().is_some_and(loss::is_unused)
-            && let Err(lost @ IdentityError::Mismatch { .. }) = Box::pin(self.inspect(false)).await
-        {
-            return Err(lost);
+        if !self.queue.as_deref().is_some_and(loss::is_unused) {
+            return Ok(());
         }
-        Ok(())
+        let is_marked = self.role != Role::Worker
+            && self
+                .parking_directory()
+                .is_some_and(|directory| directory.join(QUEUE_MARKER).exists());
+        match Box::pin(self.inspect(false)).await {
+            Err(lost @ IdentityError::Mismatch { .. }) => Err(lost),
+            Err(IdentityError::Parking(ParkingError::InUse(_))) if is_marked => {
+                Err(self.error(StoreMismatch::QueueLost))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Reads the records of both stores, and with `scans` the positions of the stored events. Returns `None` if there

@@ -186,6 +186,9 @@ async fn separate_roles_notice_the_loss_of_the_store_that_they_use() {
         .receives(&["acme a1", "acme a2", "acme a3"])
         .await;
     gateway.terminate().await.unwrap();
+    fs::rename(site.path().join("data"), site.path().join("moved")).unwrap();
+    assert_contains(&site.run("serve --role gateway", 1).await, LOST);
+    fs::rename(site.path().join("moved"), site.path().join("data")).unwrap();
     worker.terminate().await.unwrap();
 
     remove(&site, "parking");
