@@ -101,7 +101,7 @@ pub enum DatabaseOpenError {
     /// The directory has databases of both formats, although no migration is in progress.
     #[error(
         "{} has both `hookgate.redb` (format 1) and `segments` (format 2)\n\
-         hint: to restore a backup, move the whole directory away first; otherwise move away the one that `FORMAT` \
+         hint: to restore a backup, run `hookgate restore DIR --force`; otherwise move away the one that `FORMAT` \
          does not name",
         _0.display()
     )]
