@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use super::ParkingError;
 use super::any::AnyParking;
+use super::backlog::settings::STORE_ID;
 
-pub(crate) const ID: &str = "identity:id";
 const QUEUE: &str = "identity:queue";
 const PROGRESS: &str = "identity:progress";
 pub(crate) const CONTROL: &str = "identity:control";
@@ -49,7 +49,7 @@ impl AnyParking {
             .unwrap_or_default();
         let url = |name: &String| Some(name.strip_prefix(QUEUE_URL)?.to_owned());
         Ok(ParkingIdentity {
-            id: settings.remove(ID),
+            id: settings.remove(STORE_ID),
             queue: settings.remove(QUEUE),
             control: settings.remove(CONTROL),
             urls: settings.keys().filter_map(url).collect(),
@@ -70,7 +70,7 @@ impl AnyParking {
     /// Returns the store's id, which becomes `known` or else a new one if the store has none.
     pub async fn assign_id(&self, known: Option<String>) -> Result<String, ParkingError> {
         let id = known.unwrap_or_else(|| uuid::Uuid::new_v4().to_string());
-        self.setting_or_insert(ID, &id).await
+        self.setting_or_insert(STORE_ID, &id).await
     }
 
     pub async fn adopt_queue(&self, id: &str) -> Result<String, ParkingError> {

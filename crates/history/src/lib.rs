@@ -21,6 +21,7 @@
 //! | `settings`, `error` | The settings of `[history]`, and the error type |
 
 mod activity;
+mod backup;
 mod database;
 mod error;
 mod key;
@@ -36,8 +37,8 @@ mod store_thread;
 mod tests;
 
 pub use activity::{Counts, Endpoint, Health};
+pub use backup::back_up;
 pub use database::sqlite::CATALOG;
-pub use database::sqlite::back_up;
 pub use error::HistoryError;
 pub use payload::Payload;
 pub use record::{DeliveryRecord, EventRecord, Record, State, Step, StepKind, held_backlog};

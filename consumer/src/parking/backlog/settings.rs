@@ -11,6 +11,9 @@ pub(crate) use crate::postgres::ENABLED_BY_DEFAULT;
 /// The setting that `migrate` writes: `true` or `false`.
 pub(crate) const ENABLED: &str = "enabled";
 
+/// The setting with the store's random id.
+pub(crate) const STORE_ID: &str = "identity:id";
+
 /// The prefix of a destination's [`PauseRecord`].
 const PAUSE: &str = "pause:";
 

@@ -11,9 +11,10 @@ use super::tables::{EVENTS, KEYS, PROGRESS, Tables, json};
 use crate::clock::wall_ms;
 use crate::event::Event;
 use crate::parking::backlog::record::{BacklogEntry, BacklogId, BacklogState, KeyRecord};
+use crate::parking::backlog::settings::STORE_ID;
 use crate::parking::backlog::store::{BacklogWrite, KeyChange};
 use crate::parking::checksum::decode_parked;
-use crate::parking::{FailureRecord, Key, KeyState, ParkingError, identity};
+use crate::parking::{FailureRecord, Key, KeyState, ParkingError};
 
 /// The error of a key whose entries were found in pages that may be out of date.
 const RECOVERED: &str = "`hookgate repair` recovered this key's events, but some may have been delivered or dropped before";
@@ -75,8 +76,8 @@ pub fn describe_damaged(stored: &[u8]) -> String {
 pub fn assign_id(database: &redb::Database, id: &str) -> Result<(), ParkingError> {
     let transaction = database.begin_write()?;
     let mut settings = BacklogTables::open(&transaction)?.settings;
-    if settings.get(identity::ID)?.is_none() {
-        settings.insert(identity::ID, id)?;
+    if settings.get(STORE_ID)?.is_none() {
+        settings.insert(STORE_ID, id)?;
     }
     drop(settings);
     Ok(transaction.commit()?)

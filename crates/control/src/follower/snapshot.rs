@@ -72,7 +72,7 @@ impl Snapshot {
         }
         let saved = self.open().and_then(|file| {
             file.copy_tenants(
-                &self.store_id,
+                &self.store_id.0,
                 self.unsaved
                     .iter()
                     .map(|name| (name.as_str(), rows.get(name))),

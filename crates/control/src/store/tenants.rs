@@ -10,7 +10,6 @@ use zeroize::Zeroizing;
 
 use super::ControlStore;
 use super::audit::AuditRecord;
-use super::identity::ControlId;
 use crate::error::{ControlError, Result};
 use crate::keys::Keyring;
 use crate::model::document::{TenantConfig, TenantDocument};
@@ -256,12 +255,12 @@ impl ControlStore {
     /// Writes tenants to a snapshot with their versions, and removes those that have no row.
     pub(crate) fn copy_tenants<'a>(
         &self,
-        store_id: &ControlId,
+        store_id: &str,
         tenants: impl Iterator<Item = (&'a str, Option<&'a TenantRow>)>,
     ) -> Result<()> {
         self.database.write(|| {
             self.database
-                .query("UPDATE {head} SET store_id = $1", &row![&*store_id.0].0)?;
+                .query("UPDATE {head} SET store_id = $1", &row![store_id].0)?;
             for (name, row) in tenants {
                 match row {
                     Some(row) => self.upsert(row, row.version)?,

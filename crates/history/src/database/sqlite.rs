@@ -319,9 +319,9 @@ impl Database for Sqlite {
     }
 }
 
-/// Copies the history in `directory` to the new directory `target` while it is in use, and checks the copy. Returns the
+/// Copies the history in `directory` to the new directory `target` while it is in use. Returns the
 /// number of events.
-pub fn back_up(directory: &Path, target: &Path) -> Result<u64> {
+pub(crate) fn copy_store(directory: &Path, target: &Path) -> Result<u64> {
     const TIMEOUT: Duration = Duration::from_secs(10);
     let (mut original, mut copy) = (
         Sqlite::open(directory, false, TIMEOUT)?,
@@ -369,5 +369,5 @@ pub fn back_up(directory: &Path, target: &Path) -> Result<u64> {
             }
         }
     }
-    crate::repair::find_damage(target, None)?.map_or(Ok(events), |_| Err(HistoryError::Damaged))
+    Ok(events)
 }
