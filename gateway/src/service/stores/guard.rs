@@ -163,8 +163,9 @@ impl StoreGuard {
         Ok(())
     }
 
-    /// Repeats the comparison, because a shared store can be unreachable at the start, or be replaced later. Never returns.
-    pub async fn watch(&self) {
+    /// Repeats the comparison, because a shared store can be unreachable at the start, or be replaced later.
+    /// Returns only if the first comparison finds a foreign store, with which the start would have failed.
+    pub async fn watch(&self) -> IdentityError {
         loop {
             sleep(RETRY).await;
             // The queue and the worker log their own failures.
@@ -177,6 +178,15 @@ impl StoreGuard {
             {
                 match Box::pin(self.compare(attached, false)).await {
                     Ok(()) => attached.has_reported_mismatch = false,
+                    // An empty store may be waiting for its restore.
+                    Err(
+                        foreign @ IdentityError::Mismatch {
+                            kind: StoreMismatch::OtherQueue | StoreMismatch::OtherParking,
+                            ..
+                        },
+                    ) if attached.compared_at.is_none() && !attached.has_reported_mismatch => {
+                        return foreign;
+                    }
                     Err(IdentityError::Mismatch { message, .. })
                         if !attached.has_reported_mismatch =>
                     {

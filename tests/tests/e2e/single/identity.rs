@@ -198,6 +198,8 @@ async fn separate_roles_notice_the_loss_of_the_store_that_they_use() {
 
 mod in_postgres {
     use hookgate_backends::postgres::Postgres;
+    use tokio::io::copy_bidirectional;
+    use tokio::net::{TcpListener, TcpStream};
 
     use super::*;
 
@@ -219,6 +221,31 @@ mod in_postgres {
         assert_ne!(started.0.is_ok(), started.1.is_ok());
         let error = started.0.and(started.1).err().unwrap();
         assert_contains(&error.to_string(), "its own parking store");
+    }
+
+    #[tokio::test]
+    async fn a_second_queue_that_starts_during_an_outage_stops_after_it() {
+        let database = Postgres::shared().database().await.unwrap();
+        let application = Application::start().await;
+        let first = Site::new(&sections(&database.url, &application));
+        first.run("migrate", 0).await;
+        hold(&first, &[]).await;
+        let server = database.url.split(['@', '/']).nth(3).unwrap().to_owned();
+        let relay = format!("127.0.0.1:{}", world::port());
+        let second = Site::new(&sections(
+            &database.url.replace(&server, &relay),
+            &application,
+        ));
+        let mut gateway = second.serve().await;
+        let listener = TcpListener::bind(relay).await.unwrap();
+        tokio::spawn(async move {
+            while let Ok((mut client, _)) = listener.accept().await {
+                let mut server = TcpStream::connect(&server).await.unwrap();
+                tokio::spawn(async move { copy_bidirectional(&mut client, &mut server).await });
+            }
+        });
+        second.logs("belongs to another queue").await;
+        assert_eq!(gateway.ended().await.unwrap().code(), Some(1));
     }
 
     #[tokio::test]
