@@ -168,7 +168,8 @@ pub(super) async fn expect(
 
 /// Fails during a restore, when a key's waiting events may still be missing, and a write could make the restore fail.
 async fn expect_restored(client: &Client, schema: &str) -> Result<(), Failure> {
-    let tables = "schema_versions|parked_(keys|events)|parking_(progress|audit)|backlog_(keys|events|totals|settings)";
+    let tables =
+        "parked_(keys|events)|parking_(progress|audit)|backlog_(keys|events|totals|settings)";
     let unfinished = client
         .query_typed(
             UNFINISHED_TABLES,
