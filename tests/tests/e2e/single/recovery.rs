@@ -296,7 +296,7 @@ async fn a_parking_file_without_its_header_still_yields_its_events() {
     assert_contains(&site.run("serve", 1).await, "`hookgate repair`");
     assert_contains(&site.run("repair", 0).await, "`hookgate parked retry`");
     let _gateway = site.serve().await;
-    site.run("parked retry acme.orders.a", 0).await;
+    site.run("parked retry --key acme.orders.a", 0).await;
     application
         .receives(&["acme a1", "acme a2", "acme a3"])
         .await;
