@@ -208,7 +208,11 @@ config=$(python3 infra/image/config_of.py infra/kubernetes/config.yaml hookgate.
 mounts=(--ro-bind "$work/gateway-secrets" /secrets --ro-bind "$work/tls" /tls)
 is_valid config.yaml "$config" gateway
 mounts=(--ro-bind "$work/worker-secrets" /secrets)
-is_valid config.yaml "$config" worker
+# The variants with one worker have a parking file beside SQS.
+run "$config" check --offline --role worker --config env:HOOKGATE_CONFIG >"$work/said" 2>&1 &&
+    grep -q '^1 problem in ' "$work/said" && grep -q 'warning: parking: the parking store is on this machine' "$work/said" ||
+    wrong "check must warn of the parking file of config.yaml, and of nothing else" "$work/said"
+ok "config.yaml, role worker: check warns only of the parking file"
 is_valid "config.yaml with a parking table" "$(sed '/^path = "\/parking"$/d; s/^# \(table\|region\) = /\1 = /' <<<"$config")" worker
 
 work '
