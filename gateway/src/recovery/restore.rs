@@ -19,7 +19,7 @@ use crate::config::Settings;
 use crate::config::aws_environment::AwsEnvironment;
 use crate::config::secret::SecretRef;
 
-/// What to restore, and where to.
+/// The source, target and options of a restore.
 pub struct RestoreRequest<'a> {
     pub settings: &'a Settings,
     pub backup: &'a Path,

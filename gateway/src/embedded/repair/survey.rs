@@ -27,7 +27,7 @@ pub(super) struct LogSurvey {
     checkpoint: Option<(u32, u64)>,
     /// The removals that wait for the end of their commit.
     removals: Vec<u64>,
-    /// What damaged frames seem to contain, without the bodies.
+    /// The unverified messages of damaged frames, without their bodies.
     remains: BTreeMap<u64, Message>,
     /// The names of the records that directly follow damage, by the message that precedes them.
     claims: BTreeMap<u64, Box<str>>,
