@@ -61,6 +61,7 @@ macro_rules! everywhere {
 
 mod backlog;
 mod commands;
+mod damage;
 mod identity;
 mod on_disk;
 mod shared;

@@ -116,3 +116,20 @@ async fn the_file_shrinks_after_a_drain_and_a_backup_and_keeps_the_other_events(
     assert!(size() < 2_000_000, "{}", size());
     assert_eq!(ids(&parking, "a").await, ["a29"]);
 }
+
+#[tokio::test]
+async fn damage_to_the_last_commit_before_a_kill_is_reported() {
+    let (directory, parking) = file();
+    parking
+        .park(&failed(sample("a", "latest", 1)), NOON)
+        .await
+        .unwrap();
+    // A copy of an open file is what a kill leaves behind.
+    let mut bytes = std::fs::read(directory.path().join("parking.redb")).unwrap();
+    let offset = bytes.windows(6).position(|text| text == b"latest").unwrap();
+    bytes[offset] ^= 1;
+    let killed = tempfile::tempdir().unwrap();
+    std::fs::write(killed.path().join("parking.redb"), bytes).unwrap();
+    let error = FileParking::open(killed.path()).err().unwrap();
+    assert!(matches!(error, ParkingError::Damaged(_)), "{error}");
+}

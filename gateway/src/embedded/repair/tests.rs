@@ -146,3 +146,42 @@ fn a_damaged_sequence_file_costs_nothing() {
         ([2, 1], vec![1, 2, 3, 4, 5], String::new())
     );
 }
+
+#[test]
+fn a_message_that_is_erased_with_its_id_loses_its_saved_claim() {
+    let (directory, frames) = database();
+    let path = directory.path().join(SEGMENT);
+    let mut bytes = fs::read(&path).unwrap();
+    bytes[frames[1].start..frames[2].start].fill(0);
+    fs::write(&path, bytes).unwrap();
+    let (counts, claims, report) = repair(directory.path());
+    assert_eq!((counts, claims), ([1, 1], vec![1, 3, 4, 5]), "{report}");
+}
+
+#[test]
+fn a_huge_gap_in_the_sequence_numbers_is_reported_as_ranges() {
+    let (directory, _) = database();
+    let checkpoint = Checkpoint::read(&directory.path().join(LOG)).unwrap();
+    let mut survey = LogSurvey::new(&checkpoint.log);
+    let end = |commit| {
+        LogEntry::Commit(Counters {
+            commit,
+            next: 1_000_000_000_000,
+            ..Counters::default()
+        })
+    };
+    for entry in [end(100), LogEntry::Removed(7), end(101)] {
+        let mut payload = Vec::new();
+        crate::embedded::storage::frame::encode(&entry, &mut payload);
+        survey.add(1, 0, FilePart::Frame(&payload)).unwrap();
+    }
+    let mut report = Vec::new();
+    survey.report_losses(0, &mut report);
+    assert_eq!(
+        report,
+        [
+            "lost messages 2 to 6, whose ids cannot be read",
+            "lost messages 8 to 999999999999, whose ids cannot be read",
+        ]
+    );
+}

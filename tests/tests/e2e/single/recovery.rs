@@ -301,3 +301,65 @@ async fn a_parking_file_without_its_header_still_yields_its_events() {
         .receives(&["acme a1", "acme a2", "acme a3"])
         .await;
 }
+
+#[tokio::test]
+async fn a_repair_finds_the_events_of_a_lost_last_commit() {
+    let (site, application, gateway) = with_backlog().await;
+    gateway.kill().await.unwrap();
+    let mut bytes = fs::read(site.path().join(PARKING)).unwrap();
+    let current_slot = 64 + 128 * usize::from(bytes[9] & 1);
+    bytes[current_slot + 8..current_slot + 128].fill(0);
+    fs::write(site.path().join(PARKING), bytes).unwrap();
+    assert_contains(&site.run("serve", 1).await, "`hookgate repair`");
+    assert_contains(&site.run("repair", 0).await, "lost the last commit");
+    site.run("parked retry --key acme.orders.a", 0).await;
+    delivers(&site, &application, &["acme a1", "acme a2", "acme a3"]).await;
+}
+
+#[tokio::test]
+async fn only_a_successful_restore_ends_an_interrupted_one() {
+    let (site, _application, gateway) = with_backlog().await;
+    gateway.terminate().await.unwrap();
+    site.run("backup copy", 0).await;
+    fs::remove_dir_all(site.path().join("data")).unwrap();
+    assert!(is_killed(&site, "restore copy", 2).await);
+    assert_contains(&site.run("repair", 1).await, "was interrupted");
+    site.write("encryption.key", &KEY.to_uppercase());
+    site.run("restore copy", 1).await;
+    site.write("encryption.key", KEY);
+    assert_contains(&site.run("serve", 1).await, "has not finished");
+    site.run("restore copy", 0).await;
+}
+
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn a_store_can_be_on_another_file_system_but_not_on_two() {
+    use std::os::unix::fs::{MetadataExt as _, symlink};
+    let (site, application, gateway) = with_backlog().await;
+    gateway.terminate().await.unwrap();
+    let payloads = site.path().join("data/payloads");
+    let kept = payloads.join("kept");
+    fs::create_dir_all(&kept).unwrap();
+    fs::write(kept.join("object"), "body").unwrap();
+    site.run("backup copy", 0).await;
+    let device = kept.metadata().unwrap().dev();
+    let other = ["/dev/shm", env!("CARGO_TARGET_TMPDIR")]
+        .into_iter()
+        .find(|path| fs::metadata(path).unwrap().dev() != device);
+    let volume = tempfile::tempdir_in(other.unwrap()).unwrap();
+    let restore = "restore copy --force";
+
+    fs::remove_dir_all(&kept).unwrap();
+    symlink(volume.path(), &kept).unwrap();
+    assert_contains(&site.run(restore, 1).await, "another file system");
+    assert!(!payloads.join("UNFINISHED").exists());
+
+    fs::remove_dir_all(&payloads).unwrap();
+    let target = volume.path().join("payloads");
+    symlink(&target, &payloads).unwrap();
+    assert_contains(&site.run(restore, 1).await, "link to a missing directory");
+    fs::create_dir(&target).unwrap();
+    site.run(restore, 0).await;
+    assert!(target.join("kept/object").exists());
+    delivers(&site, &application, &["acme a1", "acme a2", "acme a3"]).await;
+}
