@@ -140,15 +140,17 @@ impl BacklogStore for FileParking {
     async fn write(&self, writes: Vec<BacklogWrite>) -> Vec<Result<bool, ParkingError>> {
         let count = writes.len();
         let applied = self.run(move |database| {
-            // The file will hold the only copy of a new entry.
-            if writes
+            // The file will hold the only copy of a new entry. The loss of another write only repeats a delivery.
+            let adds_entry = writes
                 .iter()
                 .flat_map(|write| &write.change)
-                .any(|change| change.add.is_some())
-            {
+                .any(|change| change.add.is_some());
+            if adds_entry {
                 database.expect_named()?;
             }
-            database.transact(|transaction| BacklogTables::open(transaction)?.write(&writes))
+            database.transact_with(adds_entry, |transaction| {
+                BacklogTables::open(transaction)?.write(&writes)
+            })
         });
         result_per_write(applied.await, count)
     }

@@ -213,9 +213,19 @@ impl ParkingFile {
         self.transact(|transaction| change(&mut Tables::open(transaction)?))
     }
 
-    /// Runs one durable transaction.
+    /// Runs one durable transaction with a two-phase commit.
     pub fn transact<T>(
         &self,
+        change: impl FnOnce(&WriteTransaction) -> Result<T, ParkingError>,
+    ) -> Result<T, ParkingError> {
+        self.transact_with(true, change)
+    }
+
+    /// Runs one durable transaction. A two-phase commit costs a second sync. Without it, redb takes damage to the last commit
+    /// before a kill for a torn write, and silently rolls that commit back.
+    pub fn transact_with<T>(
+        &self,
+        is_two_phase: bool,
         change: impl FnOnce(&WriteTransaction) -> Result<T, ParkingError>,
     ) -> Result<T, ParkingError> {
         self.call(|opening| {
@@ -224,7 +234,8 @@ impl ParkingFile {
                     "the file is not open for writing".into(),
                 ));
             };
-            let transaction = database.begin_write()?;
+            let mut transaction = database.begin_write()?;
+            transaction.set_two_phase_commit(is_two_phase);
             let result = change(&transaction)?;
             transaction.commit()?;
             Ok(result)
