@@ -260,10 +260,16 @@ impl Parking for PostgresParking {
         session.lock(group).await?;
         let note = "
             UPDATE {schema}.parked_events SET record = $3::json WHERE key = $1 AND sequence = $2 RETURNING 1";
-        if session
-            .any(note, &[&group, &event.sequence, &record])
-            .await?
-        {
+        // A placeholder must not replace what is left of its event.
+        let is_stored = if event.is_damaged() {
+            let find = "SELECT FROM {schema}.parked_events WHERE key = $1 AND sequence = $2";
+            session.any(find, &[&group, &event.sequence]).await?
+        } else {
+            session
+                .any(note, &[&group, &event.sequence, &record])
+                .await?
+        };
+        if is_stored {
             let stop = "
                 UPDATE {schema}.parked_keys SET is_retried = false, taken_by = NULL
                 WHERE key = $1 AND NOT EXISTS (SELECT FROM {schema}.parked_events WHERE key = $1 AND sequence < $2)";

@@ -108,7 +108,8 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         if self.discards_damaged(source_of(&parked.event).0) {
             return self.unpark(&parked, &[], false, hold).await;
         }
-        self.fail_again(parked, unattempted(DAMAGED.into()), Vec::new(), hold)
+        let done = parked.done.clone();
+        self.fail_again(parked, unattempted(DAMAGED.into()), done, hold)
             .await
     }
 

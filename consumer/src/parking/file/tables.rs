@@ -143,7 +143,10 @@ impl<'a> Tables<'a> {
             return Ok(());
         };
         parked.acknowledged = stored.acknowledged;
-        self.put(&parked)?;
+        // A placeholder must not replace what is left of its event.
+        if !parked.event.is_damaged() {
+            self.put(&parked)?;
+        }
         self.forget(parked.event.known_by())?;
         let earlier = (group, "")..(group, parked.event.sequence.as_str());
         if self.events.range(earlier)?.next().is_some() {
