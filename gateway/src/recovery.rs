@@ -33,6 +33,19 @@ pub enum RecoveryError {
     )]
     Unfinished { command: String, directory: PathBuf },
     #[error(
+        "`hookgate {0}` was interrupted before it replaced any store\n\
+         hint: run it again; to keep the current stores instead, delete the file `UNFINISHED` in each store's directory"
+    )]
+    InterruptedRestore(String),
+    #[error("{} is a link to a missing directory\nhint: mount or create that directory", _0.display())]
+    DanglingLink(PathBuf),
+    #[error(
+        "{} is on another file system than the rest of its store\n\
+         hint: no store was replaced; mount or link the store's whole directory instead",
+        _0.display()
+    )]
+    SplitStore(PathBuf),
+    #[error(
         "{} has none of the stores to restore\n\
          hint: name a directory that `hookgate backup` has written, and a configuration with such stores on this machine",
         _0.display()

@@ -8,7 +8,7 @@
 //! 4. The originals are moved there, `STORE.staged` becomes `STORE.installing`, and its files are moved up.
 //! 5. The markers are removed.
 //!
-//! After a kill, the next command completes a committed replacement, and discards any other.
+//! After a kill, the next command completes a committed replacement, and discards any other. Only a restore discards a restore.
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};
@@ -84,6 +84,8 @@ pub(super) struct Replacement {
     locks: StoreLocks,
     plan: ReplacementPlan,
     has_staged: bool,
+    /// Whether the markers of an interrupted command must stay if this one fails.
+    keeps_markers: bool,
 }
 
 impl Replacement {
@@ -96,12 +98,13 @@ impl Replacement {
             locks,
             plan,
             has_staged: false,
+            keeps_markers: false,
         })
     }
 
     /// Completes or discards the work of an interrupted command. Returns its plan if it was completed.
     pub fn resume(
-        &self,
+        &mut self,
         output: &dyn RecoveryOutput,
     ) -> Result<Option<ReplacementPlan>, RecoveryError> {
         let mut plans = Vec::new();
@@ -110,8 +113,12 @@ impl Replacement {
         }
         let plan = plans
             .into_iter()
-            .max_by_key(|plan| plan.originals.is_some());
+            .max_by_key(|plan| (plan.originals.is_some(), plan.backup.is_some()));
         if let Some(plan) = &plan {
+            self.keeps_markers = plan.originals.is_none() && plan.backup.is_some();
+            if self.keeps_markers && self.plan.backup.is_none() {
+                return Err(RecoveryError::InterruptedRestore(plan.command.clone()));
+            }
             let verb = plan
                 .originals
                 .as_ref()
@@ -153,6 +160,7 @@ impl Replacement {
         let mut changed = self.stores.clone();
         changed.retain(|store| work_directory(store, STAGED).path.exists());
         for store in &changed {
+            expect_one_file_system(store)?;
             make_durable(&work_directory(store, STAGED).path)?;
         }
         let prefix = self.plan.backup.as_ref().map_or("damaged", |_| "replaced");
@@ -253,7 +261,11 @@ impl Replacement {
 impl Drop for Replacement {
     fn drop(&mut self) {
         if self.has_staged && self.plan.originals.is_none() {
-            let _ = self.clean_up();
+            let _ = if self.keeps_markers {
+                self.stores.iter().try_for_each(unstage)
+            } else {
+                self.clean_up()
+            };
         }
     }
 }
@@ -261,6 +273,35 @@ impl Drop for Replacement {
 /// Discards the new files of a store.
 pub(super) fn unstage(store: &StoreDirectory) -> Result<(), RecoveryError> {
     remove(&work_directory(store, STAGED).path)
+}
+
+/// Fails if step 4 would move a mount point, or a file to another file system. It could then never be completed.
+fn expect_one_file_system(store: &StoreDirectory) -> Result<(), RecoveryError> {
+    let staged = work_directory(store, STAGED);
+    let device = staged
+        .path
+        .metadata()
+        .map_err(RecoveryError::at(&staged.path))?
+        .dev();
+    let is_merged = store.store == LocalStore::Payloads;
+    let names = if is_merged {
+        staged.files()?
+    } else {
+        store.names()?
+    };
+    for name in names.iter().flat_map(|name| name.ancestors()) {
+        let path = store.path.join(name);
+        // Objects are moved through a link. In other stores, the link itself is moved.
+        let found = if is_merged {
+            path.metadata()
+        } else {
+            path.symlink_metadata()
+        };
+        if found.is_ok_and(|found| found.is_dir() && found.dev() != device) {
+            return Err(RecoveryError::SplitStore(path));
+        }
+    }
+    Ok(())
 }
 
 fn work_directory(store: &StoreDirectory, phase: &str) -> StoreDirectory {
@@ -301,6 +342,9 @@ fn make_durable(path: &Path) -> Result<(), RecoveryError> {
 pub(super) fn create_directory(path: &Path) -> Result<(), RecoveryError> {
     if path.as_os_str().is_empty() || path.is_dir() {
         return Ok(());
+    }
+    if path.is_symlink() {
+        return Err(RecoveryError::DanglingLink(path.to_owned()));
     }
     path.parent().map_or(Ok(()), create_directory)?;
     create_private_directory(path)
