@@ -1,5 +1,6 @@
 //! Verifies a database, and copies the intact messages and records of a damaged one to a new log. The original is only read.
 
+mod claims;
 mod scan;
 mod survey;
 
@@ -92,7 +93,8 @@ pub(crate) fn salvage(from: &Path, to: &Path, report: &mut Vec<String>) -> Resul
     } else {
         0
     };
-    let lost_claims = damaged.survey.report_losses(next, report);
+    let losses = damaged.survey.report_losses(next, report);
+    let lost_claims = losses.into_claims(&damaged, report)?;
 
     let copy = to.join(LOG);
     recovery::create_with_salt(&copy, salt)?;
@@ -158,14 +160,14 @@ impl DamagedDatabase {
         Ok(())
     }
 
-    /// Copies the records, oldest first. Those of lost events are omitted, so that a provider can send them again.
+    /// Copies the records. Those of lost events are omitted, so that a provider can send them again.
     fn copy_records(
         &self,
         log: &mut Log,
         omitted: &BTreeSet<Box<str>>,
         report: &mut Vec<String>,
     ) -> Result<(), FileError> {
-        let mut insert = |record: Record| {
+        self.visit_records(report, |record: Record| {
             if !omitted.contains(&record.0.name) {
                 log.database.records.insert([record]);
             }
@@ -173,9 +175,18 @@ impl DamagedDatabase {
                 save_records(log)?;
             }
             Ok(())
-        };
+        })?;
+        save_records(log)
+    }
+
+    /// Visits the intact records, oldest first.
+    fn visit_records(
+        &self,
+        report: &mut Vec<String>,
+        mut visit: impl FnMut(Record) -> Result<(), FileError>,
+    ) -> Result<(), FileError> {
         // The log may still have records that a damaged file has lost.
-        self.logged_records(false, &mut insert)?;
+        self.logged_records(false, &mut visit)?;
         for &(number, size) in &self.record_files {
             let file = DataFile::Records(number);
             let mut intact = 0;
@@ -186,7 +197,7 @@ impl DamagedDatabase {
                     visit_block(payload, |record| records.push(record.to_record()))
                         .map_err(self.layout.error(file))?;
                 }
-                records.into_iter().try_for_each(&mut insert)
+                records.into_iter().try_for_each(&mut visit)
             })?;
             if intact < size {
                 report.push(format!(
@@ -196,8 +207,7 @@ impl DamagedDatabase {
                 ));
             }
         }
-        self.logged_records(true, &mut insert)?;
-        save_records(log)
+        self.logged_records(true, &mut visit)
     }
 
     /// Visits the records that the log has either before or after the checkpoint.

@@ -2,13 +2,14 @@
 //!
 //! A lost message leaves a gap in the sequence numbers, even if no byte of it is left. A lost removal repeats its message.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;
 
 use bytes::Bytes;
 use hookgate_message::attribute;
 
+use super::claims::LostMessages;
 use super::scan::FilePart;
 use crate::delivery::Message;
 use crate::embedded::record::decode_message;
@@ -37,6 +38,10 @@ pub(super) struct LogSurvey {
     /// The sequence numbers that have been skipped since the last commit. An intact commit can skip some too.
     skipped: Vec<Range<u64>>,
     is_commit_damaged: bool,
+    /// The start and end of each range that a damaged commit has skipped. A range can be huge.
+    gaps: BTreeMap<u64, u64>,
+    /// Whether damage may hide that a lost message was moved from the other queue.
+    may_hide_move: bool,
 }
 
 impl LogSurvey {
@@ -72,6 +77,8 @@ impl LogSurvey {
         self.is_commit_damaged |= follows_damage;
         let is_recent = self.is_after_checkpoint(segment, offset);
         let (entry, mut rest) = decode(payload)?;
+        // A move ends with the removal of the original.
+        self.may_hide_move |= follows_damage && is_recent && matches!(entry, LogEntry::Removed(_));
         match entry {
             LogEntry::Message(header) => {
                 self.reach(header.sequence);
@@ -93,6 +100,7 @@ impl LogSurvey {
                     self.counters = counters;
                 }
                 for sequence in self.removals.drain(..) {
+                    remove_from_gaps(&mut self.gaps, sequence);
                     self.queued.remove(&sequence);
                     self.received.remove(&sequence);
                 }
@@ -132,29 +140,58 @@ impl LogSurvey {
     }
 
     fn expect_skipped(&mut self) {
-        for sequence in self.skipped.drain(..).flatten() {
-            self.queued.entry(sequence).or_default();
+        self.gaps
+            .extend(self.skipped.drain(..).map(|gap| (gap.start, gap.end)));
+    }
+
+    /// Leaves in the gaps only those messages of which nothing is known.
+    fn narrow_gaps(&mut self) {
+        self.expect_skipped();
+        for &sequence in self.queued.keys() {
+            remove_from_gaps(&mut self.gaps, sequence);
+        }
+        for &sequence in self
+            .remains
+            .keys()
+            .chain(self.claims.keys())
+            .chain(self.received.keys())
+        {
+            if remove_from_gaps(&mut self.gaps, sequence) {
+                self.queued.insert(sequence, None);
+            }
         }
     }
 
-    /// Reports the lost messages, and returns the names of their claims. `next` is the sequence number that the log is known
+    /// Reports the lost messages, and returns what is known of them. `next` is the sequence number that the log is known
     /// to have reached.
-    pub fn report_losses(&mut self, next: u64, report: &mut Vec<String>) -> BTreeSet<Box<str>> {
-        self.expect_skipped();
+    pub fn report_losses(&mut self, next: u64, report: &mut Vec<String>) -> LostMessages {
+        self.narrow_gaps();
         let lost = self
             .queued
             .iter()
             .filter(|(_, location)| location.is_none());
-        // A claim in a commit that has no end must not acknowledge the retry of an event that is not queued.
-        let mut claims = BTreeSet::from_iter(self.pending_claim.take());
-        let mut unnamed = Vec::new();
+        let mut losses = LostMessages {
+            names: self.gaps.keys().map(|&start| (start, Vec::new())).collect(),
+            uncommitted_claim: self.pending_claim.take(),
+            may_be_moved: self.may_hide_move,
+        };
+        let mut unnamed: Vec<_> = self
+            .gaps
+            .iter()
+            .map(|(&start, &end)| (start, end - 1))
+            .collect();
         for (sequence, _) in lost {
-            claims.extend(self.claims.remove(sequence));
+            losses.may_be_moved |= self
+                .received
+                .get(sequence)
+                .is_some_and(|state| state.moved_at > 0);
+            let names = losses.names.entry(*sequence).or_default();
+            names.extend(self.claims.remove(sequence));
             let Some(message) = self.remains.get(sequence) else {
-                unnamed.push(*sequence);
+                unnamed.push((*sequence, *sequence));
                 continue;
             };
-            claims.insert(message.deduplication_id.as_str().into());
+            names.push(message.deduplication_id.as_str().into());
             let [source, id] = [attribute::SOURCE, attribute::ID]
                 .map(|name| message.attribute(name).unwrap_or("?"));
             report.push(format!(
@@ -162,9 +199,10 @@ impl LogSurvey {
                 source.trim_start_matches('/')
             ));
         }
+        unnamed.sort_unstable();
         let runs = unnamed
-            .chunk_by(|before, after| before + 1 == *after)
-            .map(|run| (run[0], run[run.len() - 1]));
+            .chunk_by(|before, after| before.1 + 1 == after.0)
+            .map(|run| (run[0].0, run[run.len() - 1].1));
         for (first, last) in
             runs.chain((next > self.counters.next).then(|| (self.counters.next, next - 1)))
         {
@@ -175,6 +213,18 @@ impl LogSurvey {
             });
         }
         self.counters.next = self.counters.next.max(next);
-        claims
+        losses
     }
+}
+
+/// Splits the gap that contains `sequence`, and returns whether there is one.
+fn remove_from_gaps(gaps: &mut BTreeMap<u64, u64>, sequence: u64) -> bool {
+    let nearest = gaps.range(..=sequence).next_back();
+    let Some((&start, &end)) = nearest.filter(|(_, end)| sequence < **end) else {
+        return false;
+    };
+    gaps.remove(&start);
+    let parts = [(start, sequence), (sequence + 1, end)];
+    gaps.extend(parts.into_iter().filter(|(start, end)| start < end));
+    true
 }
