@@ -312,8 +312,12 @@ async fn a_repair_finds_the_events_of_a_lost_last_commit() {
     fs::write(site.path().join(PARKING), bytes).unwrap();
     assert_contains(&site.run("serve", 1).await, "`hookgate repair`");
     assert_contains(&site.run("repair", 0).await, "lost the last commit");
+    let _gateway = site.serve().await;
+    site.run("destinations resume acme/app", 0).await;
     site.run("parked retry --key acme.orders.a", 0).await;
-    delivers(&site, &application, &["acme a1", "acme a2", "acme a3"]).await;
+    application
+        .receives(&["acme a1", "acme a2", "acme a3"])
+        .await;
 }
 
 #[tokio::test]
