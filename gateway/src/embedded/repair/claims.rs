@@ -13,9 +13,6 @@ use crate::embedded::storage::error::FileError;
 use crate::embedded::storage::layout::DataFile;
 use crate::embedded::storage::records::record::{Record, RecordKind};
 
-/// How much older than its message a claim may seem, after a slow commit or a step of the clock.
-const MARGIN_MS: u64 = 600_000;
-
 type RecordNames = BTreeSet<Box<str>>;
 
 pub(super) struct LostMessages {
@@ -63,40 +60,42 @@ impl LostMessages {
         first: u64,
     ) -> Result<(RecordNames, RecordNames), FileError> {
         let mut intact = RecordNames::new();
-        let mut earliest = 0_u64;
         for &segment in &database.segments {
             scan(&database.layout, DataFile::Segment(segment), |_, part| {
                 if let FilePart::Frame(payload) = part
                     && let Ok(stored) = decode_message(&Bytes::copy_from_slice(payload))
+                    && (!self.may_be_moved || database.survey.queued.contains_key(&stored.sequence))
                 {
-                    if !self.may_be_moved && stored.sequence < first {
-                        earliest = earliest.max(stored.sent_at.saturating_sub(MARGIN_MS));
-                    }
-                    if !self.may_be_moved || database.survey.queued.contains_key(&stored.sequence) {
-                        intact.insert(stored.message.deduplication_id.into());
-                    }
+                    intact.insert(stored.message.deduplication_id.into());
                 }
                 Ok(())
             })?;
         }
         let mut claims = RecordNames::new();
         let mut sent_ids = RecordNames::new();
-        database.visit_records(&mut Vec::new(), |(key, value): Record| {
+        let mut visit = |(key, value): Record| -> Result<(), FileError> {
             let has_message = intact.contains(&key.name);
             if key.kind == RecordKind::Claim {
                 // Only the message of generation 0 has the name of its claim.
                 let is_possible = decode_claim(&value).map_or(!has_message, |claim| {
-                    claim.accepted_at >= Some(earliest) && (!has_message || claim.generation > 0)
+                    claim.accepted_at.is_some() && (!has_message || claim.generation > 0)
                 });
                 claims.extend(is_possible.then_some(key.name));
-            } else if key.kind == RecordKind::Sent
-                && !has_message
-                && value.keep_until >= earliest / 1000
-            {
+            } else if key.kind == RecordKind::Sent && !has_message {
                 sent_ids.insert(key.name);
             }
             Ok(())
-        })?;
+        };
+        // A claim is never written before its message. Its time proves nothing, because the event may have been spilled.
+        let is_recent = database
+            .survey
+            .first_recent
+            .is_some_and(|recent| first >= recent);
+        if is_recent && !self.may_be_moved {
+            database.logged_records(true, &mut visit)?;
+        } else {
+            database.visit_records(&mut Vec::new(), visit)?;
+        }
         Ok((claims, sent_ids))
     }
 }

@@ -26,6 +26,8 @@ pub(super) struct LogSurvey {
     pub received: BTreeMap<u64, ReceiveState>,
     /// The segment and offset at which the checkpoint was taken, unless that is lost.
     checkpoint: Option<(u32, u64)>,
+    /// The first sequence number after the checkpoint.
+    pub first_recent: Option<u64>,
     /// The removals that wait for the end of their commit.
     removals: Vec<u64>,
     /// The unverified messages of damaged frames, without their bodies.
@@ -56,6 +58,7 @@ impl LogSurvey {
             queued: sequences.collect(),
             received: state.messages.received.iter().copied().collect(),
             checkpoint: Some((state.end.segment, state.end.offset)),
+            first_recent: Some(state.end.counters.next),
             ..Self::default()
         }
     }
