@@ -148,20 +148,11 @@ impl RowCopy<'_> {
     }
 
     fn parking(&mut self) -> Result<(), BackupError> {
-        let mut tables = self.pages.tables();
+        let tables = self.pages.tables();
         let mut has_all_keys = tables.is_some();
         let mut has_all_events = tables.is_some();
         if tables.is_none() {
             self.report.push("lost the list of tables, with all pauses, the audit log and an unknown number of events".to_owned());
-        }
-        if let Some(tables) = tables.as_mut().filter(|_| self.pages.has_lost_commit()) {
-            self.report.push(
-                "lost the last commit, and searched the whole file for its events".to_owned(),
-            );
-            // The key records of the previous commit would rule out the newest events.
-            tables.retain(|(name, _)| name != parking::BACKLOG_KEYS.name());
-            has_all_keys = false;
-            has_all_events = false;
         }
         let derived = [
             parking::BACKLOG_DUE.name(),

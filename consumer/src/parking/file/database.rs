@@ -213,7 +213,7 @@ impl ParkingFile {
         self.transact(|transaction| change(&mut Tables::open(transaction)?))
     }
 
-    /// Runs one durable transaction with a two-phase commit.
+    /// Runs one durable transaction that damage cannot roll back.
     pub fn transact<T>(
         &self,
         change: impl FnOnce(&WriteTransaction) -> Result<T, ParkingError>,
@@ -221,11 +221,12 @@ impl ParkingFile {
         self.transact_with(true, change)
     }
 
-    /// Runs one durable transaction. A two-phase commit costs a second sync. Without it, redb takes damage to the last commit
-    /// before a kill for a torn write, and silently rolls that commit back.
+    /// Runs one durable transaction. After a kill, redb treats damage to the last commit as a torn write, and silently uses the
+    /// previous commit. `prevents_rollback` adds an empty commit, so that both have the change. A two-phase commit would cost the
+    /// same second sync, and still depend on one bit of the header that has no checksum.
     pub fn transact_with<T>(
         &self,
-        is_two_phase: bool,
+        prevents_rollback: bool,
         change: impl FnOnce(&WriteTransaction) -> Result<T, ParkingError>,
     ) -> Result<T, ParkingError> {
         self.call(|opening| {
@@ -234,10 +235,12 @@ impl ParkingFile {
                     "the file is not open for writing".into(),
                 ));
             };
-            let mut transaction = database.begin_write()?;
-            transaction.set_two_phase_commit(is_two_phase);
+            let transaction = database.begin_write()?;
             let result = change(&transaction)?;
             transaction.commit()?;
+            if prevents_rollback {
+                database.begin_write()?.commit()?;
+            }
             Ok(result)
         })
     }

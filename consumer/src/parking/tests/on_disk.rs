@@ -133,3 +133,21 @@ async fn damage_to_the_last_commit_before_a_kill_is_reported() {
     let error = FileParking::open(killed.path()).err().unwrap();
     assert!(matches!(error, ParkingError::Damaged(_)), "{error}");
 }
+
+#[tokio::test]
+async fn damage_to_the_header_after_a_kill_does_not_roll_back_an_event() {
+    let (directory, parking) = file();
+    parking
+        .park(&failed(sample("a", "latest", 1)), NOON)
+        .await
+        .unwrap();
+    // The flag that selects a commit slot, and the root of each slot.
+    for offset in [9, 64 + 8, 192 + 8] {
+        let mut bytes = std::fs::read(directory.path().join("parking.redb")).unwrap();
+        bytes[offset] ^= 1;
+        let killed = tempfile::tempdir().unwrap();
+        std::fs::write(killed.path().join("parking.redb"), bytes).unwrap();
+        let reopened = FileParking::open(killed.path()).unwrap();
+        assert_eq!(ids(&reopened, "a").await, ["latest"], "{offset}");
+    }
+}

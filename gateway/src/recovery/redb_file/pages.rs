@@ -18,11 +18,6 @@ const REGION: u64 = 1 << 32;
 const LEAF: u8 = 1;
 const BRANCH: u8 = 2;
 
-/// The offset of the header's flags, and two of their bits.
-const FLAGS: u64 = 9;
-const CURRENT_SLOT: u8 = 1;
-const NOT_CLOSED: u8 = 2;
-
 /// The offsets of the commit slots, and of a slot's fields.
 const SLOTS: [u64; 2] = [64, 192];
 const SLOT_ROOT: usize = 8;
@@ -163,27 +158,14 @@ impl PageReader {
         })
     }
 
-    fn valid_slot(&self, offset: u64) -> Option<Vec<u8>> {
-        let is_valid =
-            |slot: &[u8]| slot[SLOT_CHECKSUM..] == xxh3_128(&slot[..SLOT_CHECKSUM]).to_le_bytes();
-        let mut slot = read_or_zero(&self.file, offset, SLOT_CHECKSUM + 16);
-        (is_valid(&slot) || correct_bit(&mut slot, is_valid)).then_some(slot)
-    }
-
-    /// Returns whether the slot of the last commit before a kill is unreadable. In a closed file, both slots have the same rows.
-    pub fn has_lost_commit(&self) -> bool {
-        let flags = read_or_zero(&self.file, FLAGS, 1)[0];
-        flags & NOT_CLOSED != 0
-            && self
-                .valid_slot(SLOTS[usize::from(flags & CURRENT_SLOT)])
-                .is_none()
-    }
-
     /// Returns the valid commit slot with the latest transaction.
     pub fn latest_commit(&self) -> Option<Vec<u8>> {
-        let slots = SLOTS
-            .into_iter()
-            .filter_map(|offset| self.valid_slot(offset));
+        let is_valid =
+            |slot: &[u8]| slot[SLOT_CHECKSUM..] == xxh3_128(&slot[..SLOT_CHECKSUM]).to_le_bytes();
+        let slots = SLOTS.into_iter().filter_map(|offset| {
+            let mut slot = read_or_zero(&self.file, offset, SLOT_CHECKSUM + 16);
+            (is_valid(&slot) || correct_bit(&mut slot, is_valid)).then_some(slot)
+        });
         slots.max_by_key(|slot| field(slot, SLOT_TRANSACTION).map(u64::from_le_bytes))
     }
 

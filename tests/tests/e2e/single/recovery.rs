@@ -303,24 +303,6 @@ async fn a_parking_file_without_its_header_still_yields_its_events() {
 }
 
 #[tokio::test]
-async fn a_repair_finds_the_events_of_a_lost_last_commit() {
-    let (site, application, gateway) = with_backlog().await;
-    gateway.kill().await.unwrap();
-    let mut bytes = fs::read(site.path().join(PARKING)).unwrap();
-    let current_slot = 64 + 128 * usize::from(bytes[9] & 1);
-    bytes[current_slot + 8..current_slot + 128].fill(0);
-    fs::write(site.path().join(PARKING), bytes).unwrap();
-    assert_contains(&site.run("serve", 1).await, "`hookgate repair`");
-    assert_contains(&site.run("repair", 0).await, "lost the last commit");
-    let _gateway = site.serve().await;
-    site.run("destinations resume acme/app", 0).await;
-    site.run("parked retry --key acme.orders.a", 0).await;
-    application
-        .receives(&["acme a1", "acme a2", "acme a3"])
-        .await;
-}
-
-#[tokio::test]
 async fn only_a_successful_restore_ends_an_interrupted_one() {
     let (site, _application, gateway) = with_backlog().await;
     gateway.terminate().await.unwrap();
