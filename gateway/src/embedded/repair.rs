@@ -86,14 +86,20 @@ pub(crate) fn salvage(from: &Path, to: &Path, report: &mut Vec<String>) -> Resul
             "lost the checkpoint, so events that were delivered may be queued again".to_owned(),
         );
     }
-    damaged.read_log(report)?;
+    let has_skipped_bytes = damaged.read_log(report)?;
     // A mark that has more messages without more commits is damaged itself.
     let next = if mark.commit > damaged.survey.counters.commit {
         mark.next
     } else {
         0
     };
-    let losses = damaged.survey.report_losses(next, report);
+    let mut losses = damaged.survey.report_losses(next, report);
+    if has_skipped_bytes && known_salt.is_none() {
+        // Only the checkpoint could show that the skipped bytes held no queued message.
+        report.push("the skipped bytes may have held messages".to_owned());
+        losses.names.insert(0, Vec::new());
+        losses.may_be_moved = true;
+    }
     let lost_claims = losses.into_claims(&damaged, report)?;
 
     let copy = to.join(LOG);
@@ -140,7 +146,9 @@ struct DamagedDatabase {
 }
 
 impl DamagedDatabase {
-    fn read_log(&mut self, report: &mut Vec<String>) -> Result<(), FileError> {
+    /// Returns whether damaged bytes were skipped.
+    fn read_log(&mut self, report: &mut Vec<String>) -> Result<bool, FileError> {
+        let earlier_lines = report.len();
         for &segment in &self.segments {
             let file = DataFile::Segment(segment);
             let mut damage = None;
@@ -157,7 +165,7 @@ impl DamagedDatabase {
                     .map_err(self.layout.error(file))
             })?;
         }
-        Ok(())
+        Ok(report.len() > earlier_lines)
     }
 
     /// Copies the records. Those of lost events are omitted, so that a provider can send them again.

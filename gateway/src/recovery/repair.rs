@@ -108,6 +108,7 @@ fn repair_store(
                     damage::set_aside(&path.join(object))?;
                 }
             }
+            report.push("restore these objects from a backup, or run `hookgate claims forget` for their events and send them again".to_owned());
             return Ok(true);
         }
     };

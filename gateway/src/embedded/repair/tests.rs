@@ -156,6 +156,10 @@ fn a_message_that_is_erased_with_its_id_loses_its_saved_claim() {
     fs::write(&path, bytes).unwrap();
     let (counts, claims, report) = repair(directory.path());
     assert_eq!((counts, claims), ([1, 1], vec![1, 3, 4, 5]), "{report}");
+
+    fs::remove_file(directory.path().join(LOG).join(CHECKPOINT)).unwrap();
+    let (_, claims, report) = repair(directory.path());
+    assert!(!claims.contains(&2) && claims.contains(&5), "{report}");
 }
 
 #[test]
