@@ -20,7 +20,13 @@ pub(super) fn run(
     err: &mut dyn Write,
 ) -> Result<(), CommandError> {
     let mut problems = match source.load_either(offline)? {
-        Ok(loaded) if offline => loaded.problems,
+        Ok(mut loaded) if offline => {
+            if let Program::Worker(worker) = &loaded.settings {
+                loaded.problems.add_all(worker.unshared_stores());
+                loaded.document.locate(&mut loaded.problems);
+            }
+            loaded.problems
+        }
         Ok(loaded) => check_backends(loaded)?,
         Err(problems) => problems,
     };

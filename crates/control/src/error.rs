@@ -85,7 +85,8 @@ impl ControlLoss {
                     drop the schema and run `hookgate stores accept-loss control`";
         }
         "check `api.path` and `api.database`; restore the store with `hookgate restore DIR --only control --force` or `pg_restore`, \
-         or give up its tenants with `hookgate stores accept-loss control`"
+         or give up its tenants with `hookgate stores accept-loss control`; tenants do not move between a file and PostgreSQL, \
+         so after a change of `api.database`, either undo it, or run that command and define the tenants again"
     }
 }
 
