@@ -148,6 +148,7 @@ pub struct Telemetry {
     reloads: Family<ResultLabels, Counter>,
     reload_refused: Gauge,
     unavailable: Gauge,
+    pub(crate) parking_lost: Gauge,
     in_flight: Gauge,
     bytes: Gauge,
     parked_keys: Gauge,
@@ -196,6 +197,7 @@ impl Telemetry {
             reloads: Family::default(),
             reload_refused: Gauge::default(),
             unavailable: Gauge::default(),
+            parking_lost: Gauge::default(),
             in_flight: Gauge::default(),
             bytes: Gauge::default(),
             parked_keys: Gauge::default(),
@@ -333,6 +335,11 @@ impl Telemetry {
             "destinations_unavailable",
             "Destinations whose current secrets cannot be used",
             self.unavailable.clone(),
+        );
+        to.register(
+            "parking_lost",
+            "1 if the parking store was emptied or replaced while this process ran",
+            self.parking_lost.clone(),
         );
     }
 

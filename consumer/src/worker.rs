@@ -2,6 +2,7 @@
 //! start a worker through this module.
 
 pub(crate) mod instance;
+mod lost_stores;
 pub(crate) mod plan;
 
 use std::collections::BTreeMap;

@@ -369,7 +369,8 @@ def a_large_event_is_parked():
     s3, bucket, note = aws.client("s3"), payload_bucket(), secrets.token_hex(1 << 20)
 
     def objects(prefix):
-        return [entry["Key"] for entry in s3.list_objects_v2(Bucket=bucket, Prefix=prefix).get("Contents", [])]
+        entries = s3.list_objects_v2(Bucket=bucket, Prefix=prefix).get("Contents", [])
+        return [entry["Key"] for entry in entries if not entry["Key"].endswith(".marker")]
 
     shop.answer = lambda event: 204 if (event["id"], event["note"]) == ("kim-0", note) else 422
     assert [deliver("kim", id, note=note) for id in ["kim-0", "kim-1"]] == [202, 202]

@@ -110,6 +110,13 @@ impl AnyParking {
         let found = self.identity().await?;
         if found.id.is_none() {
             self.assign_id(None).await?;
+            if !matches!(self, Self::File(_)) {
+                tracing::warn!(
+                    "the parking store had no id, so it is new, was emptied, or comes from release 0.3.0\n\
+                     hint: unless this is the first start or an upgrade, its backlogs, parked events and pauses are \
+                     lost; check [parking], or restore it from the database's backup"
+                );
+            }
         }
         let store = self.backlog_store();
         for url in urls.iter().filter(|url| !found.urls.contains(*url)) {

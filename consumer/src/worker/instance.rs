@@ -11,6 +11,7 @@ use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
+use super::lost_stores;
 use super::plan::{RemoteQueues, WorkerPlan};
 use crate::broker::Broker;
 use crate::destination::{ConfiguredDestination, Deliver};
@@ -135,6 +136,7 @@ impl<D: Deliver> WorkerInstance<D> {
                     .copy_large_bodies(Arc::clone(&large.store)),
             );
         }
+        self.watch_stores(&mut background);
         let mut replays = JoinSet::new();
         replays.spawn(replays::run(Arc::clone(&self.work), self.limits.drain));
         engine.run_with(&others).await;
@@ -142,6 +144,24 @@ impl<D: Deliver> WorkerInstance<D> {
         background.shutdown().await;
         // The store is still locked, so the file cannot belong to the next worker.
         let _ = self.admin_file().map(std::fs::remove_file);
+    }
+
+    fn watch_stores(&self, tasks: &mut JoinSet<()>) {
+        let parking = || Arc::clone(&self.work.parking);
+        let telemetry = || Arc::clone(&self.work.telemetry);
+        if self.parking.directory().is_none() {
+            tasks.spawn(lost_stores::watch_parking(parking(), telemetry()));
+        }
+        tasks.spawn(lost_stores::watch_history(parking(), telemetry()));
+        let payloads = self.work.large.as_ref().map(|large| large.store.location());
+        if let Some(location) = payloads.filter(|location| location.directory().is_none()) {
+            tasks.spawn(lost_stores::watch_payloads(parking(), location.clone()));
+        }
+    }
+
+    /// Describes the loss of the parking store, if it is not the one that this worker started with.
+    pub fn parking_loss(&self) -> Option<&'static str> {
+        (self.work.telemetry.parking_lost.get() > 0).then_some(lost_stores::PARKING_LOST)
     }
 
     /// Like [`Self::run`], for queues that are reached with the SQS protocol.

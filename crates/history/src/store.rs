@@ -93,6 +93,23 @@ impl HistoryStore {
         }
     }
 
+    /// Marks the store as used with the parking store that has the random id `owner`. Returns whether the marker was absent.
+    ///
+    /// A marker is a negative schema version, which every release ignores. A new table would make `pg_restore --clean` of an
+    /// earlier dump fail.
+    pub fn add_marker(&mut self, owner: &str) -> Result<bool> {
+        let digits = owner.chars().filter_map(|digit| digit.to_digit(16));
+        let marker = digits
+            .take(15)
+            .fold(-1_i64, |sum, digit| sum * 16 + i64::from(digit));
+        let sql =
+            "INSERT INTO {schema_versions} VALUES ($1, 0) ON CONFLICT DO NOTHING RETURNING version";
+        self.database.begin(Access::Write)?;
+        let added = self.database.query(Scope::Catalog, sql, &[marker.into()])?;
+        self.database.commit()?;
+        Ok(!added.is_empty())
+    }
+
     fn connect(location: &Location, may_create: bool, timeout: Duration) -> Result<Self> {
         let database: Box<dyn Database> = match location {
             Location::Directory(directory) => {
