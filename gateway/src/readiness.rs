@@ -13,6 +13,7 @@ pub struct Readiness {
     troubles: ArcSwap<HealthProblems>,
     refresh: ArcSwap<HealthProblems>,
     control: ArcSwap<HealthProblems>,
+    parking_loss: ArcSwapOption<String>,
     refused: ArcSwapOption<String>,
 }
 
@@ -59,6 +60,16 @@ impl Readiness {
     /// Returns the problems with the control store.
     pub fn control_troubles(&self) -> Arc<HealthProblems> {
         self.control.load_full()
+    }
+
+    /// Sets the description of the parking store's loss, or clears it with `None`. The gateway stays ready.
+    pub fn set_parking_loss(&self, loss: Option<String>) {
+        self.parking_loss.store(loss.map(Arc::new));
+    }
+
+    /// Returns the description of the parking store's loss, if it is lost.
+    pub fn parking_loss(&self) -> Option<String> {
+        self.parking_loss.load_full().map(Arc::unwrap_or_clone)
     }
 
     /// Sets the reason why the latest configuration change was rejected, or clears it with `None`.

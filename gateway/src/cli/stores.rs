@@ -65,7 +65,15 @@ fn accept_loss(
     let pair = StorePair::new(settings, parking);
     let changes = match store {
         LostStore::Queue => stores::accept_queue_loss(settings, &pair)?,
-        LostStore::Parking => stores::accept_parking_loss(&pair)?,
+        LostStore::Parking if settings.embedded_queue().is_some() => {
+            stores::accept_parking_loss(&pair)?
+        }
+        LostStore::Parking => {
+            let control = loaded
+                .control_location()
+                .map_err(AdminClientError::Config)?;
+            stores::accept_parking_loss(&pair.with_control(settings, control))?
+        }
         LostStore::Control => super::control_store::accept_loss(&loaded)?,
     };
     if changes.is_empty() {

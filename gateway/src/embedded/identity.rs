@@ -23,6 +23,8 @@ use super::storage::layout::{replace_file, sync_directory};
 pub(crate) struct QueueIdentity {
     pub id: String,
     pub parking: Option<RecordedParking>,
+    /// The last sequence number when a shared parking store was first recorded. No copy without an id has a later event.
+    pub adopted_sequence: Option<u64>,
     /// The id of the control store.
     pub control: Option<String>,
     /// The ids of the history and payload directories, by the names of their sections.

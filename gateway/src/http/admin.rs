@@ -128,6 +128,8 @@ impl<B: Backend> AdminHandler<B> {
         ];
         let troubles = troubles.iter().flat_map(|of| &of.all).cloned();
         let troubles = troubles.chain(self.gateway.disk_problem().map(String::from));
+        let worker_loss = || self.worker.get()?.parking_loss().map(String::from);
+        let troubles = troubles.chain(self.readiness.parking_loss().or_else(worker_loss));
         let troubles = troubles.chain(is_cut_off.then(|| "the queue is not responding".into()));
         (self.readiness.get() && !is_cut_off, troubles.collect())
     }

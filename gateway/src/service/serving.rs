@@ -163,7 +163,7 @@ impl Service {
             () = monitor.watch() => Ok(()),
             () = backlog_limit::watch(&self.gateway, &self.worker.slot, &self.remote_parking) => Ok(()),
             () = rejecting::watch(&self.gateway, &self.worker.slot, self.remote_parking.iter().flatten().next()) => Ok(()),
-            foreign = self.worker.stores.watch() => Err(ServiceError::because(&foreign)),
+            foreign = self.worker.stores.watch(&self.readiness) => Err(ServiceError::because(&foreign)),
             () = self.gateway.telemetry.sum_up() => Ok(()),
             Some(()) = OptionFuture::from(self.api.as_ref().map(|api| api.watch(&self.gateway, &self.readiness))) => Ok(()),
             // Exit, so that a supervisor restarts the process. Otherwise nothing would be delivered any more.

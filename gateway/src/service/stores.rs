@@ -3,9 +3,11 @@
 //! The embedded queue and the parking store record each other's ids. `comparison` has the rules, `pair` applies them
 //! without changing anything, and `guard` applies them in a running process and writes the records. `accept` is the
 //! operator's way to continue after a loss. `directories` covers the stores whose loss does not stop delivery.
+//! For SQS, `control_record` takes the place of the queue's record.
 
 mod accept;
 mod comparison;
+mod control_record;
 mod directories;
 mod guard;
 mod pair;

@@ -6,7 +6,7 @@ use super::*;
 pub(super) fn remove_id(store: &ControlStore) {
     store.execute("BEGIN");
     store.execute("DELETE FROM {schema_versions} WHERE version = 4");
-    for column in ["store_id", "replaces", "replaces_before"] {
+    for column in ["store_id", "replaces", "replaces_before", "parking_ids"] {
         store.execute(&format!("ALTER TABLE {{head}} DROP COLUMN {column}"));
     }
     store.execute("COMMIT");

@@ -69,6 +69,17 @@ pub(crate) fn accept_parking_loss(pair: &StorePair) -> Result<Vec<String>, Ident
     }
     block_on(async {
         let store = open(pair).await?;
+        if let Some(record) = pair.control_record() {
+            return match pair.compare_with_control(&record, &store, false).await {
+                Err(IdentityError::Mismatch { .. }) => {
+                    record.remove().await?;
+                    Ok(vec![
+                        "the next start uses the parking store that is there now".into(),
+                    ])
+                }
+                compared => compared.map(|_| Vec::new()),
+            };
+        }
         match pair.read(&store, false).await? {
             Some(found)
                 if found

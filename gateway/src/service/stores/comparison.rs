@@ -48,12 +48,17 @@ impl StoreComparison {
         let recorded = self.recorded()?;
         match &self.parking.id {
             Some(id) => (*id != recorded.id).then_some(StoreMismatch::OtherParking),
-            // A store with events but without an id is a copy from before the upgrade.
-            None => self
-                .stored_sequence
-                .is_none()
-                .then_some(StoreMismatch::ParkingLost),
+            None => (!self.is_early_copy()).then_some(StoreMismatch::ParkingLost),
         }
+    }
+
+    /// Returns whether a store without an id is a copy from before the upgrade. An emptied store has no events, or later
+    /// ones that running workers have added since.
+    fn is_early_copy(&self) -> bool {
+        let adopted = self.queue.as_ref().and_then(|queue| queue.adopted_sequence);
+        self.stored_sequence.is_some_and(|last| {
+            adopted.is_none_or(|adopted| adopted > 0 && last <= u128::from(adopted))
+        })
     }
 
     /// Returns the sequence number that new messages must follow.
@@ -141,6 +146,17 @@ mod tests {
         found.stored_sequence = Some(0);
         assert_eq!(found.mismatch(), None);
         assert!(found.warnings()[0].contains("older copy"));
+    }
+
+    #[test]
+    fn new_events_do_not_hide_that_a_parking_store_was_emptied() {
+        let mut found = after_writes(4);
+        found.parking = ParkingIdentity::default();
+        for (adopted, last, is_lost) in [(0, 0, true), (5, 6, true), (5, 5, false)] {
+            found.queue.as_mut().unwrap().adopted_sequence = Some(adopted);
+            found.stored_sequence = Some(last);
+            assert_eq!(found.mismatch().is_some(), is_lost);
+        }
     }
 
     #[test]

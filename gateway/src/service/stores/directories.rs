@@ -1,5 +1,7 @@
 //! Reports the loss of a history or payload directory. Each has a file with a random id, which the embedded queue records.
+//! With SQS, the record is beside the parking file.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::PathBuf;
@@ -8,9 +10,13 @@ use hookgate_process::directory::{STORE_ID, create_private_directory};
 use uuid::Uuid;
 
 use crate::config::problem::KeyPath;
+use crate::config::settings::WorkerQueue;
 use crate::config::{Problem, Settings};
 use crate::embedded::identity::QueueIdentity;
 use crate::telemetry::target;
+
+/// The ids of the directories, by the names of their sections.
+type DirectoryIds = BTreeMap<String, String>;
 
 /// A local store whose loss does not stop delivery.
 struct StoreDirectory {
@@ -57,8 +63,8 @@ impl StoreDirectory {
     }
 
     /// A directory with contents but without an id was restored from a backup.
-    fn loss(&self, queue: &QueueIdentity) -> Option<Problem> {
-        let recorded = queue.directories.get(self.section)?;
+    fn loss(&self, ids: &DirectoryIds) -> Option<Problem> {
+        let recorded = ids.get(self.section)?;
         let state = if self.is_empty {
             "is missing or empty, although it was used before"
         } else if self.id()? != *recorded {
@@ -101,29 +107,49 @@ impl StoreDirectory {
     }
 }
 
+/// Returns the file with the record for SQS. A shared parking store cannot tell a lost directory from a new machine.
+fn record_file(settings: &Settings) -> Option<PathBuf> {
+    let parking = settings.worker.sections.parking_directory()?;
+    let is_sqs = matches!(settings.worker_queue, WorkerQueue::Sqs { .. });
+    (is_sqs && parking.exists()).then(|| parking.join("DIRECTORY-IDS"))
+}
+
+/// A damaged record counts as missing.
+fn recorded(settings: &Settings) -> Option<DirectoryIds> {
+    match settings.embedded_queue() {
+        Some(queue) => Some(QueueIdentity::stored(queue)?.directories),
+        None => serde_json::from_slice(&fs::read(record_file(settings)?).ok()?).ok(),
+    }
+}
+
 pub(super) fn problems(settings: &Settings) -> Vec<Problem> {
-    let Some(queue) = settings.embedded_queue() else {
-        return Vec::new();
-    };
-    let identity = QueueIdentity::stored(queue).unwrap_or_default();
-    let losses = directories(settings).filter_map(|directory| directory.loss(&identity));
+    let ids = recorded(settings).unwrap_or_default();
+    let losses = directories(settings).filter_map(|directory| directory.loss(&ids));
     losses.collect()
 }
 
 /// Records the directories that are there now.
 pub(super) fn record(settings: &Settings) {
-    let Some(queue) = settings.embedded_queue() else {
-        return;
-    };
-    let updated = QueueIdentity::update(queue, |identity| {
+    let assign = |ids: &mut DirectoryIds| {
         for directory in directories(settings) {
             // A store logs its own failures to write.
-            if let Ok(id) = directory.assign_id(identity.directories.get(directory.section)) {
-                identity.directories.insert(directory.section.into(), id);
+            if let Ok(id) = directory.assign_id(ids.get(directory.section)) {
+                ids.insert(directory.section.into(), id);
             }
         }
-    });
-    if let Err(error) = updated {
-        tracing::warn!(target: target::SERVE, %error, "the identity of the embedded queue cannot be recorded");
+    };
+    if let Some(queue) = settings.embedded_queue() {
+        if let Err(error) = QueueIdentity::update(queue, |queue| assign(&mut queue.directories)) {
+            tracing::warn!(target: target::SERVE, %error, "the identity of the embedded queue cannot be recorded");
+        }
+    } else if let Some(file) = record_file(settings) {
+        let before = recorded(settings).unwrap_or_default();
+        let mut ids = before.clone();
+        assign(&mut ids);
+        if ids != before
+            && let Err(error) = fs::write(file, serde_json::json!(ids).to_string())
+        {
+            tracing::warn!(target: target::SERVE, %error, "the ids of the history and payload directories cannot be recorded");
+        }
     }
 }

@@ -17,6 +17,7 @@ use super::pair::{IdentityError, QUEUE_MARKER, StorePair, TIMEOUT};
 use crate::config::Role;
 use crate::embedded::Embedded;
 use crate::embedded::identity::{QueueIdentity, RecordedParking};
+use crate::readiness::Readiness;
 use crate::telemetry::target;
 
 /// The time between attempts at the first comparison.
@@ -143,6 +144,12 @@ impl StoreGuard {
             compared_at,
             ..
         } = attached;
+        if let Some(record) = pair.control_record() {
+            if pair.compare_with_control(&record, store, true).await? {
+                *compared_at = Some(Instant::now());
+            }
+            return Ok(());
+        }
         let Some(found) = pair.read(store, compared_at.is_none()).await? else {
             return Ok(());
         };
@@ -165,7 +172,7 @@ impl StoreGuard {
 
     /// Repeats the comparison, because a shared store can be unreachable at the start, or be replaced later.
     /// Returns only if the first comparison finds a foreign store, with which the start would have failed.
-    pub async fn watch(&self) -> IdentityError {
+    pub async fn watch(&self, readiness: &Readiness) -> IdentityError {
         loop {
             sleep(RETRY).await;
             // The queue and the worker log their own failures.
@@ -177,7 +184,10 @@ impl StoreGuard {
                     .is_none_or(|at| at.elapsed() >= INTERVAL)
             {
                 match Box::pin(self.compare(attached, false)).await {
-                    Ok(()) => attached.has_reported_mismatch = false,
+                    Ok(()) => {
+                        attached.has_reported_mismatch = false;
+                        readiness.set_parking_loss(None);
+                    }
                     // An empty store may be waiting for its restore.
                     Err(
                         foreign @ IdentityError::Mismatch {
@@ -193,6 +203,7 @@ impl StoreGuard {
                         attached.has_reported_mismatch = true;
                         attached.compared_at = None;
                         tracing::error!(target: target::MONITOR, "the next start will fail: {message}");
+                        readiness.set_parking_loss(Some(message));
                     }
                     Err(_) => {}
                 }
@@ -203,7 +214,9 @@ impl StoreGuard {
     /// Updates the records once more, so that every copy taken during this run counts as older.
     pub async fn stop(&self) {
         let attached = self.attached.lock().await.take();
-        if let Some(mut attached) = attached.filter(|attached| attached.compared_at.is_some()) {
+        if let Some(mut attached) = attached.filter(|attached| {
+            attached.compared_at.is_some() || attached.pair.control_record().is_some()
+        }) {
             let _ = Box::pin(self.compare(&mut attached, true)).await;
         }
     }
@@ -234,6 +247,8 @@ async fn record(
     let sequence = found.used_sequence();
     pair.within(TIMEOUT, store.set_generation(generation, sequence))
         .await?;
+    let is_adopted = found.recorded().is_none();
+    let is_shared = pair.parking_directory().is_none();
     let marker = pair
         .parking_directory()
         .filter(|_| pair.role == Role::Worker)
@@ -244,6 +259,9 @@ async fn record(
             let _ = std::fs::write(marker, "");
         }
         QueueIdentity::update(&directory, |queue| {
+            if is_adopted {
+                queue.adopted_sequence = is_shared.then_some(sequence);
+            }
             queue.used_sequence = sequence;
             queue.parking = Some(RecordedParking {
                 id,

@@ -7,10 +7,13 @@ use std::time::Duration;
 use hookgate_consumer::hosted::{ParkingHandle, parking_file};
 use hookgate_consumer::parking::ParkingError;
 use hookgate_consumer::worker::ParkingSettings;
+use hookgate_control::Location;
 use hookgate_net::proxy::Proxy;
 
 use super::comparison::{StoreComparison, StoreMismatch};
+use super::control_record::ControlRecord;
 use crate::config::secret::Environment;
+use crate::config::settings::WorkerQueue;
 use crate::config::{Role, Settings};
 use crate::embedded::identity::QueueIdentity;
 use crate::embedded::{self, DatabaseOpenError, loss};
@@ -54,6 +57,8 @@ pub(crate) struct StorePair {
     pub(super) parking: ParkingSettings,
     pub(super) proxy: Option<Proxy>,
     pub(super) role: Role,
+    /// The URL of an SQS queue, and the control store that keeps its record.
+    sqs: Option<(String, Location)>,
     delivers: bool,
     has_listener: bool,
 }
@@ -74,6 +79,7 @@ impl StorePair {
             parking,
             proxy: settings.secrets_at.proxy.clone(),
             role: settings.role,
+            sqs: None,
             delivers: settings.worker.sections.delivers(),
             has_listener: settings.consumers.is_some(),
         }
@@ -81,10 +87,60 @@ impl StorePair {
 
     /// Returns `None` if the secrets of the parking store are unusable.
     pub fn of(settings: &Settings, environment: &impl Environment) -> Option<Self> {
-        Some(Self::new(
-            settings,
-            settings.worker.sections.parking(environment).ok()?,
-        ))
+        let sections = &settings.worker.sections;
+        let control = settings
+            .api
+            .as_ref()
+            .and_then(|api| match api.store_directory() {
+                Some(directory) => Some(Location::Directory(directory.to_owned())),
+                None => sections.control_location(environment).ok().flatten(),
+            });
+        Some(
+            Self::new(settings, sections.parking(environment).ok()?)
+                .with_control(settings, control),
+        )
+    }
+
+    /// Uses the record in `control` if the queue is at SQS.
+    pub fn with_control(mut self, settings: &Settings, control: Option<Location>) -> Self {
+        if let WorkerQueue::Sqs { url, .. } = &settings.worker_queue {
+            self.sqs = control.map(|control| (url.clone(), control));
+        }
+        self
+    }
+
+    /// Returns `None` for a parking file, because each worker has its own.
+    pub(super) fn control_record(&self) -> Option<ControlRecord> {
+        let (url, control) = self.sqs.as_ref()?;
+        self.parking_directory().is_none().then(|| ControlRecord {
+            control: control.clone(),
+            name: format!("{url} {}", self.location()),
+        })
+    }
+
+    /// Fails if the control store records another parking store. With `adopts`, it records this one if it has none.
+    /// Returns whether there is a record.
+    pub(super) async fn compare_with_control(
+        &self,
+        record: &ControlRecord,
+        store: &ParkingHandle,
+        adopts: bool,
+    ) -> Result<bool, IdentityError> {
+        let get_or_insert = |id| tokio::time::timeout(TIMEOUT, record.get_or_insert(id));
+        // The record is read first, because a concurrent first start writes it last.
+        let mut recorded = get_or_insert(None).await.map_err(io::Error::from)??;
+        let found = self.within(TIMEOUT, store.identity()).await?.id;
+        if adopts && recorded.is_none() && found.is_some() {
+            recorded = get_or_insert(found.clone())
+                .await
+                .map_err(io::Error::from)??;
+        }
+        match (recorded, found) {
+            (None, _) => Ok(false),
+            (Some(_), None) => Err(self.error(StoreMismatch::ParkingLost)),
+            (recorded, found) if recorded == found => Ok(true),
+            _ => Err(self.error(StoreMismatch::OtherParking)),
+        }
     }
 
     fn has_worker(&self) -> bool {
@@ -119,6 +175,10 @@ impl StorePair {
             ),
             None => (self.location(), "restore it from the database's backup"),
         };
+        let owner = match &self.sqs {
+            Some((url, _)) => format!("the queue {url}"),
+            None => format!("the embedded queue in {queue}"),
+        };
         let message = match kind {
             StoreMismatch::QueueLost => format!(
                 "the embedded queue in {queue} is missing or empty, but the parking store in {parking} belongs to one\n\
@@ -136,7 +196,7 @@ impl StorePair {
                  one is lost, run `hookgate stores accept-loss queue` or `hookgate stores accept-loss parking`"
             ),
             StoreMismatch::OtherParking => format!(
-                "the parking store in {parking} is not the one that the embedded queue in {queue} was used with\n\
+                "the parking store in {parking} is not the one that {owner} was used with\n\
                  hint: check [parking], {restore}, or give up the previous store's events with \
                  `hookgate stores accept-loss parking`"
             ),
@@ -185,7 +245,8 @@ impl StorePair {
                 Ok(())
             }
             Some(_) => self.expect_parking_file(),
-            None if self.is_recorded() => match block_on(self.inspect(false)) {
+            None if self.is_recorded() || self.sqs.is_some() => match block_on(self.inspect(false))
+            {
                 Err(
                     lost @ IdentityError::Mismatch {
                         kind: StoreMismatch::ParkingLost,
@@ -253,6 +314,11 @@ impl StorePair {
         &self,
         scans: bool,
     ) -> Result<Option<StoreComparison>, IdentityError> {
+        if let Some(record) = self.control_record() {
+            let store = ParkingHandle::open_for_command(&self.parking, self.proxy.clone(), false);
+            let store = Box::pin(store).await?;
+            Box::pin(self.compare_with_control(&record, &store, false)).await?;
+        }
         if self.queue.is_none()
             || self
                 .parking_directory()

@@ -9,6 +9,7 @@ mod operations;
 mod plugins;
 mod route_preview;
 mod schema;
+mod shared_store_faults;
 mod states;
 mod store_faults;
 mod unmatched;

@@ -1,0 +1,270 @@
+//! Like `store_faults`, for the shared stores of an installation with SQS. Each store suffers all faults in turn.
+
+use std::collections::HashMap;
+
+use aws_sdk_dynamodb::types::AttributeValue;
+use hookgate_backends::postgres::{self, Postgres, Sql};
+use tokio::process::Command;
+
+use super::*;
+use crate::remote::site::{Kind, Site as RemoteSite, stand_in};
+use crate::worker::create_table;
+
+const LOST: &str = "is missing or empty";
+const FOREIGN: &str = "is not the one";
+const IN_POSTGRES: &str = "[parking]\ndatabase = 'main'\n[history]\ndatabase = 'main'\n";
+
+/// An installation whose control store is in PostgreSQL.
+struct Installation {
+    remote: RemoteSite,
+    site: Site,
+    database: Sql,
+    application: Application,
+}
+
+impl Installation {
+    async fn new(sections: &str) -> Self {
+        let remote = RemoteSite::new(Kind::DynamoDb).await.with_long_timeouts();
+        let database = Postgres::shared().database().await.unwrap();
+        let application = Application::start().await;
+        let sections = format!(
+            "{API}{}{sections}[worker]\nvisibility = '3s'\n{}",
+            shared(&database.url),
+            global(&application)
+        );
+        let site = Site {
+            directory: remote.directory(&remote.direct(), &sections),
+            head: String::new(),
+        };
+        site.write("admin.key", ADMIN);
+        site.write("encryption.key", "the first encryption key of the tests");
+        Self {
+            remote,
+            site,
+            database,
+            application,
+        }
+    }
+
+    fn command(&self, arguments: &str) -> Command {
+        let mut command = gateway::command(self.site.path());
+        command
+            .args(arguments.split(' '))
+            .envs(self.remote.environment());
+        command
+    }
+
+    async fn run(&self, arguments: &str, code: i32) -> String {
+        let output = tokio::time::timeout(world::DEADLINE, self.command(arguments).output());
+        let output = output.await.unwrap().unwrap();
+        assert_eq!(output.status.code(), Some(code), "{arguments}: {output:?}");
+        String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+    }
+
+    async fn serve(&self) -> Gateway {
+        self.site.write("log", "");
+        Gateway::spawn(self.command("serve"), self.site.path())
+            .await
+            .unwrap()
+    }
+
+    async fn has_row(&self, rows: &str) {
+        let query = format!("SELECT 1 FROM {rows}");
+        until(rows, async || {
+            let found = self.database.client.query(query.as_str(), &[]).await;
+            found.is_ok_and(|found| !found.is_empty())
+        })
+        .await;
+    }
+
+    /// Starts, and waits until the control store has recorded the parking store.
+    async fn adopt(&self) -> Gateway {
+        let gateway = self.serve().await;
+        self.has_row("hookgate_control.head WHERE parking_ids LIKE '%fifo%'")
+            .await;
+        gateway
+    }
+
+    async fn first_start(&self) -> Gateway {
+        self.run("migrate", 0).await;
+        let gateway = self.adopt().await;
+        self.site.logs("the parking store had no id").await;
+        gateway
+    }
+
+    async fn rejects_parking(&self, cause: &str) {
+        let error = self.run("serve", 1).await;
+        for text in [cause, "restore it", "`hookgate stores accept-loss parking`"] {
+            assert_contains(&error, text);
+        }
+    }
+
+    async fn delivers(&self, gateway: &Gateway) {
+        assert_eq!(status_of(gateway, &self.remote.order("a1", "a")).await, 202);
+        until("the event arrives", async || {
+            self.application.mock.calls() > 0
+        })
+        .await;
+    }
+
+    async fn postgres(&self, program: &str, arguments: &[&str]) {
+        let mut command = Command::new(postgres::program(program).unwrap());
+        command
+            .current_dir(self.site.path())
+            .arg("-d")
+            .arg(&self.database.url)
+            .args(arguments);
+        let output = command.output().await.unwrap();
+        assert!(output.status.success(), "{output:?}");
+    }
+
+    async fn dump(&self, schema: &str) {
+        self.postgres("pg_dump", &["-Fc", "-f", "dump", "-n", schema])
+            .await;
+    }
+
+    async fn restore(&self, schema: &str) {
+        self.database
+            .ask(&format!("DROP SCHEMA IF EXISTS {schema} CASCADE"))
+            .await;
+        self.postgres("pg_restore", &["--single-transaction", "dump"])
+            .await;
+    }
+}
+
+#[tokio::test]
+async fn each_fault_of_a_parking_schema_has_a_remedy() {
+    const DROP: &str = "DROP SCHEMA hookgate CASCADE";
+    let own = Installation::new(IN_POSTGRES).await;
+    own.first_start().await.kill().await.unwrap();
+    own.dump("hookgate").await;
+    for (fault, cause) in [
+        (
+            "UPDATE hookgate.backlog_settings SET value = 'other' WHERE name = 'identity:id'",
+            FOREIGN,
+        ),
+        ("TRUNCATE hookgate.backlog_settings", LOST),
+        (DROP, LOST),
+    ] {
+        own.database.ask(fault).await;
+        own.rejects_parking(cause).await;
+    }
+    own.restore("hookgate").await;
+    own.serve().await.kill().await.unwrap();
+
+    own.database.ask(DROP).await;
+    own.run("stores accept-loss parking", 0).await;
+    own.delivers(&own.first_start().await).await;
+}
+
+#[tokio::test]
+async fn each_fault_of_a_parking_table_has_a_remedy() {
+    let endpoint = stand_in().endpoint();
+    let sections =
+        format!("[parking]\ntable = 'parking'\nregion = 'eu-central-1'\nendpoint = '{endpoint}'\n");
+    let own = Installation::new(&sections).await;
+    let client = create_table(&endpoint, &own.remote.account).await;
+    let put = |item| {
+        Box::pin(
+            client
+                .put_item()
+                .table_name("parking")
+                .set_item(Some(item))
+                .send(),
+        )
+    };
+    own.first_start().await.kill().await.unwrap();
+    let older = Box::pin(client.scan().table_name("parking").send())
+        .await
+        .unwrap();
+
+    Box::pin(client.delete_table().table_name("parking").send())
+        .await
+        .unwrap();
+    own.rejects_parking(LOST).await;
+    create_table(&endpoint, &own.remote.account).await;
+    own.rejects_parking(LOST).await;
+    for item in older.items() {
+        put(item.clone()).await.unwrap();
+    }
+    own.serve().await.kill().await.unwrap();
+
+    let foreign = [
+        ("pk", "settings"),
+        ("sk", "identity:id"),
+        ("setting", "other"),
+    ];
+    let foreign = foreign.map(|(name, text)| (name.to_owned(), AttributeValue::S(text.into())));
+    put(HashMap::from(foreign)).await.unwrap();
+    own.rejects_parking(FOREIGN).await;
+    own.run("stores accept-loss parking", 0).await;
+    own.delivers(&own.adopt().await).await;
+}
+
+#[tokio::test]
+async fn each_fault_of_a_control_schema_has_a_remedy() {
+    let own = Installation::new(IN_POSTGRES).await;
+    let gateway = own.first_start().await;
+    Client::of(&gateway).create("acme", json!({})).await;
+    own.dump("hookgate_control").await;
+    Client::of(&gateway).create("later", json!({})).await;
+    own.has_row("hookgate.backlog_settings WHERE name = 'identity:control'")
+        .await;
+    gateway.kill().await.unwrap();
+    for (fault, cause) in [
+        (
+            "UPDATE hookgate_control.head SET store_id = 'other'",
+            "is a different one",
+        ),
+        (
+            "TRUNCATE hookgate_control.tenants; UPDATE hookgate_control.head SET version = 0",
+            "the control store is empty",
+        ),
+        ("DROP SCHEMA hookgate_control CASCADE", LOST),
+    ] {
+        own.database.ask(fault).await;
+        let gateway = own.serve().await;
+        own.site.logs(cause).await;
+        own.site.logs("`pg_restore`").await;
+        assert_eq!(status(&gateway, "nobody/orders", SECRET, "a").await, 503);
+        gateway.kill().await.unwrap();
+    }
+    own.restore("hookgate_control").await;
+    let gateway = own.serve().await;
+    for (line, code) in [("GET tenants/acme", 200), ("GET tenants/later", 404)] {
+        Client::of(&gateway).expect(line, json!({}), code).await;
+    }
+}
+
+#[tokio::test]
+async fn each_loss_of_a_history_schema_is_reported() {
+    const REPORT: &str = "earlier events cannot be searched";
+    let own = Installation::new(IN_POSTGRES).await;
+    let mut gateway = own.first_start().await;
+    own.has_row("hookgate.backlog_settings WHERE name LIKE 'identity:marker:%'")
+        .await;
+    own.dump("hookgate_history").await;
+    for fault in [
+        "UPDATE hookgate_history.schema_versions SET version = -1 WHERE version < 0",
+        "DELETE FROM hookgate_history.schema_versions WHERE version < 0",
+        "DROP SCHEMA hookgate_history CASCADE",
+    ] {
+        gateway.kill().await.unwrap();
+        own.database.ask(fault).await;
+        gateway = own.serve().await;
+        own.site.logs(REPORT).await;
+    }
+    gateway.kill().await.unwrap();
+    own.restore("hookgate_history").await;
+    own.delivers(&own.serve().await).await;
+    assert!(!own.site.log().contains(REPORT));
+}
+
+#[tokio::test]
+async fn a_lost_directory_is_reported_beside_sqs() {
+    let own = Installation::new("[history]\n").await;
+    own.serve().await.kill().await.unwrap();
+    std::fs::remove_dir_all(own.site.path().join("history")).unwrap();
+    let _gateway = own.serve().await;
+    own.site.logs(&format!("history {LOST}")).await;
+}
