@@ -18,15 +18,16 @@ use crate::error::{ControlError, ControlLoss, Result};
 use database::Database;
 
 /// The statements that create each version of the schema from the one before.
-const MIGRATIONS: [&str; 4] = [
+const MIGRATIONS: [&str; 5] = [
     include_str!("store/schema.sql"),
     include_str!("store/plugins.sql"),
     include_str!("store/sessions.sql"),
     include_str!("store/identity.sql"),
+    include_str!("store/parking_ids.sql"),
 ];
 
 /// The schema version of this release.
-const VERSION: i64 = 4;
+const VERSION: i64 = 5;
 
 /// The name of an embedded store's file.
 const FILE: &str = "control.sqlite";

@@ -102,8 +102,8 @@ impl HistoryStore {
         let marker = digits
             .take(15)
             .fold(-1_i64, |sum, digit| sum * 16 + i64::from(digit));
-        let sql =
-            "INSERT INTO {schema_versions} VALUES ($1, 0) ON CONFLICT DO NOTHING RETURNING version";
+        // Naming the column makes this fail until `pg_restore` has created the primary key, which a duplicate would prevent.
+        let sql = "INSERT INTO {schema_versions} VALUES ($1, 0) ON CONFLICT (version) DO NOTHING RETURNING version";
         self.database.begin(Access::Write)?;
         let added = self.database.query(Scope::Catalog, sql, &[marker.into()])?;
         self.database.commit()?;

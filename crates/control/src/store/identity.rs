@@ -13,6 +13,9 @@ use crate::keys::random_hex;
 /// The first schema version with an identity.
 const SINCE_VERSION: i64 = 4;
 
+/// The first schema version that records parking stores.
+const PARKING_IDS_SINCE_VERSION: i64 = 5;
+
 /// The id of a control store, as `RANDOM-CREATED_AT-ADOPTED_VERSION`. It is empty in a store or snapshot of release 0.3.0.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ControlId(pub String);
@@ -121,7 +124,7 @@ impl ControlStore {
     /// Returns the parking store's id that is recorded under `name`, which becomes `found` if there is none. Concurrent callers
     /// get the same result. A store that has not been upgraded records nothing.
     pub fn parking_id_or_insert(&self, name: &str, found: Option<&str>) -> Result<Option<String>> {
-        if self.version < SINCE_VERSION {
+        if self.version < PARKING_IDS_SINCE_VERSION {
             return Ok(None);
         }
         match (self.parking_ids()?.remove(name), found) {

@@ -10,6 +10,3 @@ ALTER TABLE {head} ADD COLUMN replaces {text} NOT NULL DEFAULT '';
 
 -- The loss of any store from before this time has been accepted, by a command that did not know the id.
 ALTER TABLE {head} ADD COLUMN replaces_before BIGINT NOT NULL DEFAULT 0;
-
--- A JSON object with the id of the shared parking store of each SQS queue.
-ALTER TABLE {head} ADD COLUMN parking_ids {text} NOT NULL DEFAULT '';

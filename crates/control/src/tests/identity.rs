@@ -5,7 +5,7 @@ use super::*;
 /// Turns a store into one of release 0.3.0, in one transaction.
 pub(super) fn remove_id(store: &ControlStore) {
     store.execute("BEGIN");
-    store.execute("DELETE FROM {schema_versions} WHERE version = 4");
+    store.execute("DELETE FROM {schema_versions} WHERE version >= 4");
     for column in ["store_id", "replaces", "replaces_before", "parking_ids"] {
         store.execute(&format!("ALTER TABLE {{head}} DROP COLUMN {column}"));
     }
@@ -158,5 +158,24 @@ contract! {
         process.runtime.block_on(process.follower.add_parking_record(Some("another".into())));
         process.assert_lost(ControlLoss::Foreign);
         assert_eq!(*process.follower.record().borrow(), None);
+    }
+}
+
+#[test]
+fn a_store_of_version_4_records_parking_ids_after_its_upgrade() {
+    let directory = tempfile::tempdir().unwrap();
+    let location = Location::Directory(directory.path().to_owned());
+    let store = ControlStore::open(&location).unwrap();
+    store.execute("DELETE FROM {schema_versions} WHERE version = 5");
+    store.execute("ALTER TABLE {head} DROP COLUMN parking_ids");
+    let store = ControlStore::open_existing(&location).unwrap().unwrap();
+    assert_eq!(
+        store.parking_id_or_insert("queue", Some("a")).unwrap(),
+        None
+    );
+    let store = store.upgrade().unwrap();
+    for found in ["b", "c"] {
+        let recorded = store.parking_id_or_insert("queue", Some(found)).unwrap();
+        assert_eq!(recorded.as_deref(), Some("b"));
     }
 }
