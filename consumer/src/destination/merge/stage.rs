@@ -254,7 +254,20 @@ impl Stage {
 
 #[cfg(test)]
 mod tests {
+    use std::convert::Infallible;
+    use std::sync::Arc;
+    use std::sync::atomic::{AtomicUsize, Ordering};
+
+    use hyper::body::Incoming;
+    use hyper::server::conn::http1;
+    use hyper::service::service_fn;
+    use hyper_util::rt::TokioIo;
+    use tokio::net::TcpListener;
+
+    use super::super::{Dialect, Merge, MergeSettings, MergeTarget, Statements};
     use super::*;
+    use crate::destination::Deliver as _;
+    use crate::event::{Event, sample};
 
     fn stage(location: &str, endpoint: Option<&str>) -> Stage {
         Stage::new(StageSettings {
@@ -264,6 +277,58 @@ mod tests {
             key: None,
             proxy: None,
         })
+    }
+
+    /// Returns a destination whose object store accepts every upload, and the number of connections to that store.
+    async fn destination() -> (Merge, Arc<AtomicUsize>) {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let endpoint = format!("http://{}", listener.local_addr().unwrap());
+        let connections = Arc::new(AtomicUsize::new(0));
+        let counter = Arc::clone(&connections);
+        tokio::spawn(async move {
+            while let Ok((stream, _)) = listener.accept().await {
+                counter.fetch_add(1, Ordering::SeqCst);
+                let service = service_fn(|request: Request<Incoming>| async move {
+                    request.into_body().collect().await.unwrap();
+                    Ok::<_, Infallible>(http::Response::new(Full::<Bytes>::default()))
+                });
+                tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(stream), service));
+            }
+        });
+        let stage = stage("s3://lake", Some(&endpoint));
+        let environment = SdkConfig::builder().region(aws_config::Region::new("eu-west-1"));
+        stage.environment.set(environment.build()).unwrap();
+        *stage.credentials.lock().await =
+            Some(Credentials::new("id", "secret", None, None, "test"));
+        let statements =
+            Statements::new(Dialect::Snowflake(&stage.settings.location), "raw.events");
+        let merge = Merge::new(MergeSettings {
+            target: MergeTarget::Stage(Box::new(stage)),
+            statements,
+            max_events: 1,
+            linger: Duration::ZERO,
+            timeout: Duration::from_mins(1),
+            interval: Duration::ZERO,
+        });
+        (merge, connections)
+    }
+
+    #[tokio::test]
+    async fn a_busy_connection_is_replaced_at_its_maximum_age_and_for_a_probe() {
+        let (merge, connections) = destination().await;
+        let message = sample("a", "e1", 1).whole();
+        let event = Event::read(&message).unwrap();
+        // Each pause is shorter than the idle timeout, so only the connection's age can end it.
+        for (seconds, expected) in [(0, 1), (21, 1), (21, 1), (21, 2), (1, 2)] {
+            tokio::time::pause();
+            tokio::time::sleep(Duration::from_secs(seconds)).await;
+            tokio::time::resume();
+            merge.deliver(&event).await.unwrap();
+            assert_eq!(connections.load(Ordering::SeqCst), expected);
+        }
+        merge.reconnect();
+        merge.deliver(&event).await.unwrap();
+        assert_eq!(connections.load(Ordering::SeqCst), 3);
     }
 
     #[tokio::test]

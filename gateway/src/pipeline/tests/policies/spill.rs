@@ -176,3 +176,27 @@ async fn a_spilled_event_keeps_its_chosen_ordering_key() {
     assert_eq!(message.attribute("ce-subject"), Some("ann"));
     assert!(message.group_id.ends_with("ann"));
 }
+
+#[tokio::test]
+async fn a_large_event_keeps_its_chosen_ordering_key_whether_or_not_it_is_spilled() {
+    let padding = "x".repeat(hookgate_message::MAX_MESSAGE);
+    let body: &str = format!(r#"{{"text":"{padding}","customer":"ann"}}"#).leak();
+    for is_spilled in [false, true] {
+        let (mut rig, _directory) = spilling();
+        rig.identity.ordering_key = KeyLocator::parse("json:/customer").unwrap();
+        if !is_spilled {
+            // A large body has a low priority, so a busy machine delays it.
+            rig.policy.answer_deadline = Duration::from_secs(60);
+        }
+        rig.policy.spills = is_spilled;
+        rig.down(is_spilled);
+        rig.spill_after(0, body).await;
+        assert_eq!(rig.messages().is_empty(), is_spilled);
+        let _drain = rig.start_draining().await;
+        until(|| !rig.messages().is_empty()).await;
+        let message = &rig.messages()[0].message;
+        assert_eq!(message.object().unwrap().body_size, body.len());
+        assert_eq!(message.attribute("ce-subject"), Some("ann"));
+        assert!(message.group_id.ends_with("ann"));
+    }
+}
