@@ -1,17 +1,20 @@
 // Checks every page with axe-core. With `SCREENSHOTS=DIRECTORY`, it also saves a picture of each.
 import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
 import { requireTool } from './browser.mjs';
 import { scenario } from './scenario.mjs';
 
+const AXE = readFileSync(requireTool.resolve('axe-core/axe.min.js'), 'utf8');
+
 scenario('no page has a serious accessibility violation, in either theme or on a phone', {}, async ({ sample, page, signInAs, open, finds }) => {
   const check = async (path) => {
+    assert.equal((await open(path)).status(), 200, path);
+    await page.evaluate(AXE);
     for (const [colorScheme, width] of [['light', 1280], ['dark', 375]]) {
       await page.emulateMedia({ colorScheme });
       await page.setViewportSize({ width, height: 800 });
-      assert.equal((await open(path)).status(), 200, path);
-      await page.evaluate(requireTool('axe-core').source);
       const { violations } = await page.evaluate(() => axe.run({ preload: false, resultTypes: ['violations'] }));
       const serious = violations.filter(({ impact }) => ['serious', 'critical'].includes(impact));
       assert.deepEqual(serious.map(({ id, nodes }) => `${path} (${colorScheme}) ${id}: ${nodes[0].html}`), []);

@@ -99,7 +99,9 @@ impl Postgres {
     pub fn shared() -> &'static Self {
         static SHARED: OnceLock<Postgres> = OnceLock::new();
         SHARED.get_or_init(|| {
-            Self::start("max_connections = 300", &[]).unwrap_or_else(|error| panic!("{error}"))
+            // Flushing protects only against a crash of the machine.
+            let settings = "max_connections = 300\nfsync = off";
+            Self::start(settings, &[]).unwrap_or_else(|error| panic!("{error}"))
         })
     }
 

@@ -106,6 +106,8 @@ impl Scenario {
             stop: CancellationToken::new(),
         };
         let queue = FakeBroker::default();
+        // While the retention is unknown, each waiting event asks for it every second, which is slow over days.
+        queue.state().retention = Some(Duration::from_hours(14 * 24));
         let mut work = Processor::new(work, &worker.limits);
         work.backlog.take_if(|_| !has_backlog);
         let engine = Engine::with_processor(queue.clone(), None, Arc::new(work), worker.limits);
@@ -221,6 +223,7 @@ async fn a_poison_event_is_parked_while_other_keys_continue() {
 
 async fn park_a_poison_event(has_backlog: bool) {
     let scenario = Scenario::with_backlog(|id| if id == "p0" { 500 } else { 200 }, has_backlog);
+    scenario.queue.state().retention = None;
     scenario.send("p0");
     sleep(Duration::from_hours(1)).await;
     assert!(scenario.destination().breaker.is_open() && scenario.parked("p").await.is_none());
