@@ -129,21 +129,33 @@ async fn check_says_what_becomes_of_messages() {
 
 #[tokio::test]
 async fn a_directory_of_the_first_release_keeps_100_000_old_messages_and_takes_new_ones() {
+    assert_old_messages_are_kept(100_000).await;
+}
+
+#[tokio::test]
+async fn a_directory_of_the_first_release_keeps_old_messages_beyond_the_high_water_mark() {
+    assert_old_messages_are_kept(12_000).await;
+}
+
+async fn assert_old_messages_are_kept(count: u32) {
     let directory = configured(&format!(
         "{LISTEN}{MARKS}[queue.embedded]\nretention = \"1h\"\n"
     ));
-    old_directory(&directory.path().join("data"), 100_000).expect("a directory of 0.1.0");
+    old_directory(&directory.path().join("data"), count.into()).expect("a directory of 0.1.0");
     let (_, said, _) = hookgate(&directory, "check").await;
     assert!(
-        said.contains("(up to sequence number 100000 in data) are kept for 1h from that moment"),
+        said.contains(&format!(
+            "(up to sequence number {count} in data) are kept for 1h from that moment"
+        )),
         "{said}"
     );
 
     let gateway = Consumed::serve(directory, &[]).await;
-    gateway.shows(VISIBLE, 100_000).await;
+    gateway.shows(VISIBLE, count.into()).await;
     gateway.accept(&["a1"]).await;
     assert_eq!(gateway.consumer().receive(10).await.len(), 10);
     gateway.shows(IN_FLIGHT, 10).await;
     gateway.accept(&["a2"]).await;
-    assert_eq!(gateway.consumer().depth().await, (99_992, 10));
+    let visible = count as usize + 2 - 10;
+    assert_eq!(gateway.consumer().depth().await, (visible, 10));
 }

@@ -32,10 +32,19 @@ async fn a_25_mb_delivery_arrives_unchanged_on_the_embedded_backends() {
 
 #[tokio::test]
 async fn a_25_mb_delivery_on_sqs_and_s3_reaches_the_extended_client_and_the_application() {
-    let (sqs, queue) = in_sqs(stand_in(), "large").await;
-    let s3 = in_s3(&shared_s3(), "maximum");
+    deliver_through_sqs_and_s3("maximum", GITHUB_MAXIMUM).await;
+}
+
+#[tokio::test]
+async fn a_2_mb_delivery_on_sqs_and_s3_reaches_the_extended_client_and_the_application() {
+    deliver_through_sqs_and_s3("two-megabytes", 2_000_000).await;
+}
+
+async fn deliver_through_sqs_and_s3(name: &str, length: usize) {
+    let (sqs, queue) = in_sqs(stand_in(), name).await;
+    let s3 = in_s3(&shared_s3(), name);
     let site = Site::new(&[&sqs, &s3]).await;
-    let (gateway, request) = (site.serve().await, github("a1", GITHUB_MAXIMUM));
+    let (gateway, request) = (site.serve().await, github("a1", length));
     accept(&gateway, &request).await;
 
     let mut client = python(&queue);

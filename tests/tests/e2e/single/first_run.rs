@@ -3,6 +3,7 @@
 use std::fs;
 
 use hookgate::providers::registry::Registry;
+use hookgate_plugin_host::Manifest;
 use hookgate_plugin_host::manifest::SecretKind;
 
 use super::*;
@@ -100,40 +101,59 @@ async fn bad_arguments_are_explained_and_write_nothing() {
     }
 }
 
-/// Puts the sources that `init` writes for all providers into one file, so that one `check` covers them.
+/// Returns the providers that need no option or public key.
+fn providers_without_required_input() -> Vec<Manifest> {
+    let mut manifests = Registry::default().manifests();
+    manifests.retain(|manifest| {
+        !manifest
+            .options
+            .iter()
+            .any(|option| option.required && option.default.is_none())
+            && !manifest
+                .secrets
+                .iter()
+                .any(|secret| secret.kind == SecretKind::PublicKey)
+    });
+    assert!(manifests.len() > 150, "{}", manifests.len());
+    manifests
+}
+
+/// Puts the sources that `init` writes for the providers into one file, so that one `check` covers them.
+async fn init_and_check(providers: Vec<Manifest>) {
+    let directory = world::directory();
+    let at = directory.path();
+    let mut all = world::head().replace("directory = \"plugins\"\n", "");
+    for Manifest { name, .. } in providers {
+        let url = format!("https://hooks.example.com/in/acme/{name}");
+        let command = format!("init --provider {name} --public-url {url} --config {name}.toml");
+        run(at, &command, 0).await;
+        let text = fs::read_to_string(at.join(format!("{name}.toml"))).expect("a configuration");
+        all += &text[text.find("[tenants.").expect("a tenant")..];
+    }
+    fs::write(at.join("hookgate.toml"), all).expect("the file is written");
+    run(at, "check --offline", 0).await;
+}
+
 #[tokio::test]
 async fn init_writes_a_working_source_for_every_provider_that_needs_no_option_or_public_key() {
-    let directory = world::directory();
-    let (at, mut all) = (
-        directory.path(),
-        world::head().replace("directory = \"plugins\"\n", ""),
-    );
-    let manifests = Registry::default()
-        .manifests()
-        .into_iter()
-        .filter(|manifest| {
-            !manifest
-                .options
-                .iter()
-                .any(|option| option.required && option.default.is_none())
-                && !manifest
-                    .secrets
-                    .iter()
-                    .any(|secret| secret.kind == SecretKind::PublicKey)
-        });
-    let names: Vec<_> = manifests.map(|manifest| manifest.name).collect();
-    assert!(names.len() > 150, "{}", names.len());
-    for name in names {
-        let url = format!("https://hooks.example.com/in/acme/{name}");
-        run(
-            at,
-            &format!("init --provider {name} --public-url {url} --config {name}.toml"),
-            0,
-        )
-        .await;
-        let text = fs::read_to_string(at.join(format!("{name}.toml"))).unwrap();
-        all += &text[text.find("[tenants.").unwrap()..];
-    }
-    fs::write(at.join("hookgate.toml"), all).unwrap();
-    run(at, "check --offline", 0).await;
+    init_and_check(providers_without_required_input()).await;
+}
+
+#[tokio::test]
+async fn init_writes_a_working_source_for_each_kind_of_provider() {
+    let mut providers = providers_without_required_input();
+    let mut kinds = std::collections::HashSet::new();
+    providers.retain(|manifest| {
+        let secrets = manifest
+            .secrets
+            .iter()
+            .map(|secret| (std::mem::discriminant(&secret.kind), secret.required));
+        kinds.insert((
+            secrets.collect::<Vec<_>>(),
+            manifest.key_hosts.is_empty(),
+            manifest.challenge.is_some(),
+            manifest.needs_public_url,
+        ))
+    });
+    init_and_check(providers).await;
 }
