@@ -18,6 +18,7 @@ use rustls::server::ParsedCertificate;
 use rustls::{
     CertificateError, DigitallySignedStruct, Error, OtherError, RootCertStore, SignatureScheme,
 };
+use x509_parser::prelude::X509Certificate;
 
 pub use revocation::RevocationLists;
 pub use version1::version1_public_key;
@@ -68,7 +69,7 @@ impl CertificateVerifier {
         lists: RevocationLists,
     ) -> Result<Self, VerifierBuilderError> {
         // webpki does not check whether a trusted certificate is revoked.
-        trusted.retain(|der| x509::Certificate::parse(der).is_none_or(|it| !lists.contains(&it)));
+        lists.remove_revoked(&mut trusted);
         roots.add_parsable_certificates(trusted.iter().cloned());
         let builder = WebPkiServerVerifier::builder_with_provider(roots.into(), super::provider())
             .with_crls(lists.0.iter().cloned())
@@ -126,7 +127,8 @@ impl CertificateVerifier {
                     (presented.is_empty()
                         || (matches!(name, ServerName::DnsName(_))
                             && parsed.valid_dns_names().next().is_none()))
-                        && has_common_name(parsed.subject(), name)
+                        && x509::parse(certificate)
+                            .is_some_and(|certificate| has_common_name(&certificate, name))
                 })
             }
         }
@@ -135,7 +137,7 @@ impl CertificateVerifier {
     /// Verifies a version 1 certificate, which cannot have alternative names.
     fn verify_version1(
         &self,
-        certificate: &x509::Certificate<'_>,
+        certificate: &X509Certificate<'_>,
         name: &ServerName<'_>,
         now: UnixTime,
     ) -> Result<(), CertificateError> {
@@ -148,7 +150,7 @@ impl CertificateVerifier {
         )?;
         let is_named = match self.name_check {
             NameCheck::AlternativeName => false,
-            NameCheck::OrCommonName => has_common_name(certificate.subject, name),
+            NameCheck::OrCommonName => has_common_name(certificate, name),
             NameCheck::Skip => true,
         };
         is_named
@@ -158,13 +160,15 @@ impl CertificateVerifier {
 }
 
 /// Returns whether the subject's common name matches `name`. A leading `*` matches one label of a DNS name.
-fn has_common_name(subject: &[u8], name: &ServerName<'_>) -> bool {
+fn has_common_name(certificate: &X509Certificate<'_>, name: &ServerName<'_>) -> bool {
     let text = name.to_str();
-    common_name(subject).is_some_and(|common| match (common.strip_prefix(b"*."), name) {
+    let attribute = certificate.subject.iter_common_name().next();
+    let common_name = attribute.and_then(|attribute| attribute.as_str().ok());
+    common_name.is_some_and(|common| match (common.strip_prefix("*."), name) {
         (Some(domain), ServerName::DnsName(_)) => text
             .split_once('.')
-            .is_some_and(|(_, parent)| domain.eq_ignore_ascii_case(parent.as_bytes())),
-        _ => common.eq_ignore_ascii_case(text.as_bytes()),
+            .is_some_and(|(_, parent)| domain.eq_ignore_ascii_case(parent)),
+        _ => common.eq_ignore_ascii_case(&text),
     })
 }
 
@@ -177,20 +181,6 @@ fn is_about_issuer(error: &CertificateError) -> bool {
         }
         _ => false,
     }
-}
-
-/// Returns the first common name in the DER content of a subject. Returns `None` if an earlier attribute is longer than
-/// 127 bytes.
-fn common_name(mut subject: &[u8]) -> Option<&[u8]> {
-    while let [0x31, length @ 0..0x80, rest @ ..] = subject {
-        let (attribute, next) = rest.split_at_checked((*length).into())?;
-        // SEQUENCE { OID 2.5.4.3, UTF8String or PrintableString }
-        if let [0x30, _, 0x06, 3, 0x55, 4, 3, 0x0c | 0x13, length, name @ ..] = attribute {
-            return name.get(..(*length).into());
-        }
-        subject = next;
-    }
-    None
 }
 
 impl ServerCertVerifier for CertificateVerifier {

@@ -1,13 +1,12 @@
 //! Checks revocation lists for the certificates that webpki does not check: trusted ones, and those of version 1.
 
-use std::cmp::Reverse;
-
 use rustls::CertificateError;
 use rustls::crypto::WebPkiSupportedAlgorithms;
-use rustls::pki_types::{CertificateRevocationListDer, UnixTime};
-use webpki::{BorrowedCertRevocationList, CertRevocationList, OwnedCertRevocationList};
+use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, UnixTime};
+use webpki::OwnedCertRevocationList;
+use x509_parser::prelude::{CertificateRevocationList, X509Certificate};
 
-use super::x509::{Certificate, ListHeader};
+use super::x509::{self, SignedData, unix_seconds};
 
 /// Certificate revocation lists, newest first, because only the first list of an issuer is used.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -20,9 +19,10 @@ impl RevocationLists {
         list: CertificateRevocationListDer<'static>,
     ) -> Result<(), webpki::Error> {
         OwnedCertRevocationList::from_der(&list)?;
-        self.0.push(list);
-        self.0
-            .sort_by_key(|list| Reverse(ListHeader::parse(list).map(|header| header.this_update)));
+        let issued = |der: &[u8]| parse(der).map(|list| list.last_update());
+        let time = issued(&list).ok_or(webpki::Error::BadDer)?;
+        let position = self.0.partition_point(|other| issued(other) >= Some(time));
+        self.0.insert(position, list);
         Ok(())
     }
 
@@ -31,46 +31,67 @@ impl RevocationLists {
         self.0.is_empty()
     }
 
-    fn of_issuer(&self, issuer: &[u8]) -> Option<(ListHeader<'_>, &[u8])> {
-        self.0.iter().find_map(|list| {
-            let header = ListHeader::parse(list)?;
-            (header.issuer == issuer).then_some((header, &list[..]))
-        })
-    }
-
-    /// Returns whether the list of the certificate's issuer contains the certificate. The list is not verified.
-    pub(super) fn contains(&self, certificate: &Certificate<'_>) -> bool {
-        let Some((_, list)) = self.of_issuer(certificate.issuer) else {
-            return false;
-        };
-        let Ok(list) = BorrowedCertRevocationList::from_der(list) else {
-            return true;
-        };
-        let list = CertRevocationList::from(list);
-        !matches!(list.find_serial(certificate.serial), Ok(None))
+    /// Parses the lists, newest first.
+    fn parsed(&self) -> impl Iterator<Item = CertificateRevocationList<'_>> {
+        self.0.iter().filter_map(|der| parse(der))
     }
 
     /// If there are any lists, requires a current one that `issuer` signed and that does not contain the certificate.
     pub(super) fn check(
         &self,
-        certificate: &Certificate<'_>,
-        issuer: &Certificate<'_>,
+        certificate: &X509Certificate<'_>,
+        issuer: &X509Certificate<'_>,
         now: UnixTime,
         algorithms: &WebPkiSupportedAlgorithms,
     ) -> Result<(), CertificateError> {
         if self.is_empty() {
             return Ok(());
         }
-        let (header, _) = self
-            .of_issuer(certificate.issuer)
-            .filter(|(header, _)| header.signed.is_signed_by(issuer.key, algorithms))
+        let list = self
+            .parsed()
+            .find(|list| covers(list, certificate))
+            .filter(|list| {
+                let signed = SignedData {
+                    data: list.tbs_cert_list.as_ref(),
+                    algorithm: &list.signature_algorithm,
+                    signature: &list.signature_value,
+                };
+                signed.is_signed_by(issuer, algorithms)
+            })
             .ok_or(CertificateError::UnknownRevocationStatus)?;
-        if now.as_secs() >= header.next_update {
+        if now.as_secs() >= list.next_update().map_or(0, unix_seconds) {
             Err(CertificateError::ExpiredRevocationList)
-        } else if self.contains(certificate) {
+        } else if contains(&list, certificate) {
             Err(CertificateError::Revoked)
         } else {
             Ok(())
         }
     }
+
+    /// Removes each certificate that the list of its issuer contains. The lists are not verified.
+    pub(super) fn remove_revoked(&self, certificates: &mut Vec<CertificateDer<'_>>) {
+        if self.is_empty() {
+            return;
+        }
+        let lists: Vec<_> = self.parsed().collect();
+        certificates.retain(|der| {
+            x509::parse(der).is_none_or(|certificate| {
+                let list = lists.iter().find(|list| covers(list, &certificate));
+                list.is_none_or(|list| !contains(list, &certificate))
+            })
+        });
+    }
+}
+
+fn parse(der: &[u8]) -> Option<CertificateRevocationList<'_>> {
+    x509_parser::parse_x509_crl(der).ok().map(|(_, list)| list)
+}
+
+fn covers(list: &CertificateRevocationList<'_>, certificate: &X509Certificate<'_>) -> bool {
+    list.issuer().as_raw() == certificate.issuer.as_raw()
+}
+
+fn contains(list: &CertificateRevocationList<'_>, certificate: &X509Certificate<'_>) -> bool {
+    list.iter_revoked_certificates()
+        .any(|revoked| revoked.raw_serial() == certificate.raw_serial())
 }
