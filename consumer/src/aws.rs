@@ -9,7 +9,7 @@ use aws_config::{BehaviorVersion, Region, SdkConfig};
 use aws_sdk_sqs::config::{Credentials, SharedCredentialsProvider, SharedHttpClient};
 use aws_smithy_http_client::Builder;
 use aws_smithy_http_client::tls::{Provider, rustls_provider::CryptoMode};
-use hookgate_net::aws::AwsHttpClient;
+use hookgate_aws::AwsHttpClient;
 use hookgate_net::proxy::Proxy;
 
 /// The timeout for establishing a connection.

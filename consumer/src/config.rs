@@ -32,10 +32,10 @@ mod tests;
 use std::collections::{BTreeMap, HashSet};
 use std::path::Path;
 
+use hookgate_aws::{AwsSettings, queue_region};
 use hookgate_config::document::Document;
 use hookgate_config::problem::{KeyPath, Problem, Problems};
 use hookgate_config::secret::{ProcessEnvironment, SecretRef};
-use hookgate_net::aws::{AwsSettings, queue_region};
 use hookgate_net::proxy;
 use hookgate_net::proxy::Proxy;
 use hookgate_payloads::PayloadLocation;

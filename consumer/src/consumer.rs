@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use hookgate_net::aws::AwsSettings;
+use hookgate_aws::AwsSettings;
 use hookgate_payloads::PayloadLocation;
 use hookgate_process::signals::StopSignals;
 use tokio_postgres::Transaction;
@@ -236,7 +236,7 @@ impl Consumer {
         let region = self
             .region
             .as_deref()
-            .or(hookgate_net::aws::queue_region(&self.url))
+            .or(hookgate_aws::queue_region(&self.url))
             .map(str::to_owned);
         let location = self
             .payloads

@@ -8,7 +8,7 @@ use std::fmt;
 use std::future::Future;
 use std::time::Duration;
 
-use hookgate_net::aws::CallFailure;
+use hookgate_aws::CallFailure;
 
 /// A claim store or queue that can be inspected while it is in use.
 pub trait Inspect: Send + Sync {

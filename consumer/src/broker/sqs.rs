@@ -16,8 +16,8 @@ use aws_sdk_sqs::types::{
 };
 use bytes::Bytes;
 use data_encoding::BASE64;
+use hookgate_aws::queue_region;
 use hookgate_message::Message;
-use hookgate_net::aws::queue_region;
 use hookgate_net::proxy::Proxy;
 use tokio::sync::{Mutex, Semaphore};
 use tokio::time::Instant;

@@ -7,12 +7,12 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use hookgate_aws::{AwsSettings, queue_region};
 use hookgate_config::document::{Document, Shape};
 use hookgate_config::problem::{KeyPath, Problem, Problems};
 use hookgate_config::secret::{ProcessEnvironment, SecretRef};
 use hookgate_history::HistorySettings;
 use hookgate_net::address::connectable;
-use hookgate_net::aws::{AwsSettings, queue_region};
 use hookgate_net::forward::RequestMode;
 use serde::Deserialize;
 

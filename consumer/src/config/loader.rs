@@ -4,11 +4,11 @@ use std::collections::HashSet;
 use std::hash::{Hash as _, Hasher};
 use std::path::Path;
 
+use hookgate_aws::AwsSettings;
+use hookgate_aws::secret_cache::SecretCache;
 use hookgate_config::document::{Document, Shape};
 use hookgate_config::problem::{KeyPath, Problem, Problems, Severity};
 use hookgate_config::secret::{AwsSecret, Environment, ProcessEnvironment, SecretRef, SecretValue};
-use hookgate_net::aws::AwsSettings;
-use hookgate_net::aws::secret_cache::SecretCache;
 use hookgate_net::proxy::Proxy;
 use ring::digest::{Context, SHA256};
 

@@ -5,12 +5,12 @@ use std::mem::swap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use hookgate_aws::AwsSettings;
+use hookgate_aws::secret_cache::SecretCache;
 use hookgate_config::problem::{Problem, Problems};
 use hookgate_config::secret::{AwsSecret, Environment, ProcessEnvironment, SecretRef, SecretValue};
 use hookgate_config::watch::{WatchedFiles, config_path, read_regular};
 use hookgate_history::HistorySettings;
-use hookgate_net::aws::AwsSettings;
-use hookgate_net::aws::secret_cache::SecretCache;
 
 use super::sections::WorkerSections;
 use super::{Loaded, load_file, standalone};

@@ -9,10 +9,8 @@
 //! | [`body`] | decompresses request bodies, and parses multipart forms |
 //! | [`forward`] | converts an event into the request that an application receives |
 //! | [`circuit_breaker`] | stops calls to a server that keeps failing |
-//! | [`aws`] | SDK configuration, Signature Version 4, and reading from S3, Secrets Manager and Parameter Store |
 
 pub mod address;
-pub mod aws;
 pub mod body;
 pub mod circuit_breaker;
 pub mod client;

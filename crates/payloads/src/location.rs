@@ -3,8 +3,8 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
 
+use hookgate_aws::AwsSettings;
 use hookgate_message::ObjectLocation;
-use hookgate_net::aws::AwsSettings;
 
 use crate::objects::is_valid_key;
 

@@ -3,9 +3,9 @@
 use std::process::Command;
 use std::sync::Arc;
 
+use hookgate_aws::AwsSettings;
 use hookgate_backends::s3::S3Server;
 use hookgate_message::{Message, ObjectDigest, ObjectLocation};
-use hookgate_net::aws::AwsSettings;
 use prometheus_client::metrics::counter::Counter;
 use tokio::task::JoinSet;
 

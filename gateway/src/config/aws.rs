@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use hookgate_net::aws::AwsSettings;
+use hookgate_aws::AwsSettings;
 use hookgate_net::proxy::Proxy;
 use serde::Deserialize;
 

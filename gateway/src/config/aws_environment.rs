@@ -8,13 +8,13 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
+use hookgate_aws::AwsSettings;
+use hookgate_aws::blocking::{BlockingReader, LastValue};
+use hookgate_aws::reader::{ReadError, ReadSession};
+use hookgate_aws::s3::S3Object;
+use hookgate_aws::secret_cache::SecretCache;
 use hookgate_config::document::in_s3;
 use hookgate_config::secret::AwsSecret;
-use hookgate_net::aws::AwsSettings;
-use hookgate_net::aws::blocking::{BlockingReader, LastValue};
-use hookgate_net::aws::reader::{ReadError, ReadSession};
-use hookgate_net::aws::s3::S3Object;
-use hookgate_net::aws::secret_cache::SecretCache;
 
 use super::secret::{Environment, ProcessEnvironment, SecretRef, SecretValue};
 use super::{Settings, s3_cache};

@@ -404,7 +404,7 @@ fn sqs(queue: &Queue, aws: &Aws, directory: &Path, problems: &mut Problems) -> S
         problems.add_new(problem.hint("remove this key"));
     }
     SqsSettings {
-        aws: aws.settings(hookgate_net::aws::queue_region(&url), directory, problems),
+        aws: aws.settings(hookgate_aws::queue_region(&url), directory, problems),
         url,
         timeout: Timing::default().enqueue_timeout,
         linger: sqs.linger.0,

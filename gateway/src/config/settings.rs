@@ -9,8 +9,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use hookgate_aws::AwsSettings;
 use hookgate_consumer::hosted::WorkerSections;
-use hookgate_net::aws::AwsSettings;
 use hookgate_net::proxy::Proxy;
 use hookgate_payloads::PayloadLocation;
 use hookgate_plugin_host::crypto::KeyForm;

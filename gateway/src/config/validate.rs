@@ -12,7 +12,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use data_encoding::HEXLOWER_PERMISSIVE;
-use hookgate_net::aws::AwsSettings;
+use hookgate_aws::AwsSettings;
 use hookgate_plugin_host::SandboxLimits;
 
 use super::problem::{KeyPath, Problem, Problems, nearest};
@@ -36,7 +36,7 @@ pub(super) fn validate(mut config: Config, directory: &Path, problems: &mut Prob
         .sqs
         .url
         .as_deref()
-        .and_then(hookgate_net::aws::queue_region);
+        .and_then(hookgate_aws::queue_region);
     let backend = backends::backend(config, delivers, directory, problems);
     let aws = AwsSettings {
         proxy: aws_proxy,

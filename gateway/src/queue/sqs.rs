@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use aws_config::SdkConfig;
 use aws_sdk_sqs::Client;
-use hookgate_net::aws::{AwsHttpClient, AwsSettings, CachingSigner, SkewMonitor};
+use hookgate_aws::{AwsHttpClient, AwsSettings, CachingSigner, SkewMonitor};
 use hookgate_process::clock::Deadline;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 

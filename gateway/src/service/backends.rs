@@ -7,7 +7,7 @@
 
 use std::sync::Arc;
 
-use hookgate_net::aws;
+use hookgate_aws as aws;
 use hookgate_process::clock::skew::ClockSkew;
 use hookgate_process::clock::{Deadline, SharedClock, SystemClock};
 

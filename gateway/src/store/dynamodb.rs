@@ -19,8 +19,8 @@ use aws_sdk_dynamodb::operation::put_item::PutItemError;
 use aws_sdk_dynamodb::operation::update_item::UpdateItemError;
 use aws_sdk_dynamodb::types::ReturnValuesOnConditionCheckFailure;
 use aws_smithy_runtime_api::client::orchestrator::HttpResponse;
-use hookgate_net::aws::{
-    self, AwsHttpClient, AwsSettings, CachingSigner, CallFailure, SkewMonitor,
+use hookgate_aws::{
+    self as aws, AwsHttpClient, AwsSettings, CachingSigner, CallFailure, SkewMonitor,
 };
 use hookgate_process::clock::SharedClock;
 

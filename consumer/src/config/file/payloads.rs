@@ -2,8 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
+use hookgate_aws::AwsSettings;
 use hookgate_config::problem::{KeyPath, Problem};
-use hookgate_net::aws::AwsSettings;
 use hookgate_payloads::PayloadLocation;
 use serde::Deserialize;
 

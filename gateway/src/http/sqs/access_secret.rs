@@ -7,7 +7,7 @@ use aws_sdk_sqs::config::Credentials;
 use aws_sigv4::http_request::{SignableRequest, SigningSettings};
 use aws_smithy_runtime_api::client::identity::Identity;
 use data_encoding::HEXLOWER;
-use hookgate_net::aws::sigv4::{self, SigningScope};
+use hookgate_aws::sigv4::{self, SigningScope};
 use hookgate_plugin_host::crypto::{KeyError, MIN_KEY, equal};
 use ring::rand::{SecureRandom as _, SystemRandom};
 use zeroize::Zeroizing;

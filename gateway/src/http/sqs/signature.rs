@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use aws_sigv4::http_request::{SignableBody, SignableRequest};
-use hookgate_net::aws::sigv4::SigningScope;
+use hookgate_aws::sigv4::SigningScope;
 use http::header;
 use http::request::Parts;
 use http::uri::{Authority, PathAndQuery};

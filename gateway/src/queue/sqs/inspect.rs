@@ -9,7 +9,7 @@ use aws_sdk_sqs::operation::get_queue_attributes::GetQueueAttributesError;
 use aws_sdk_sqs::types::{QueueAttributeName, SendMessageBatchRequestEntry};
 use aws_smithy_runtime_api::client::orchestrator::HttpResponse;
 use futures_util::future::join_all;
-use hookgate_net::aws::{self, CallFailure};
+use hookgate_aws::{self as aws, CallFailure};
 use serde::Deserialize;
 
 use super::{SqsQueue, is_missing};

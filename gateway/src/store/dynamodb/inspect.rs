@@ -7,7 +7,7 @@ use aws_sdk_dynamodb::types::{
     TableDescription, TimeToLiveSpecification, TimeToLiveStatus,
 };
 use aws_smithy_runtime_api::client::orchestrator::HttpResponse;
-use hookgate_net::aws::{self, CallFailure};
+use hookgate_aws::{self as aws, CallFailure};
 
 use super::DynamoStore;
 use super::record::text;

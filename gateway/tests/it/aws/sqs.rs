@@ -313,7 +313,7 @@ async fn a_queue_that_never_answers_is_not_waited_for_for_ever() {
     let hasty = Duration::from_millis(50);
     let (proxy, fifo) = broken(Plan::always(Fault::Blackhole)).await;
     let at = format!("http://{}", proxy.address());
-    let shared = hookgate_net::aws::configuration(&super::bench::at(&at), hasty).await;
+    let shared = hookgate_aws::configuration(&super::bench::at(&at), hasty).await;
     let credentials = aws_sdk_sqs::config::Credentials::new("test", "secret", None, None, "test");
     let credentials = aws_sdk_sqs::config::SharedCredentialsProvider::new(credentials);
     let shared = shared

@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use aws_sdk_sqs::config::{Credentials, SharedCredentialsProvider};
 use aws_sdk_sqs::types::{DeleteMessageBatchRequestEntry, MessageSystemAttributeName};
+use hookgate_aws::{self as aws, AwsSettings};
 use hookgate_backends::aws::Aws;
 use hookgate_backends::proxy::{FaultProxy, Plan, Protocol};
 use hookgate_backends::redis::{Redis, RedisCluster};
-use hookgate_net::aws::{self, AwsSettings};
 use hookgate_tests::gateway::{self, Gateway, StartError};
 use hookgate_tests::provider::{Answer, Connection, Signed};
 use serde_json::Value;

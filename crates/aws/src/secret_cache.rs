@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use hookgate_config::secret::{AwsSecret, SecretRef, SecretValue};
 
-use super::blocking::{BlockingReader, LastValue};
-use super::reader::{ReadError, ReadSession};
-use super::{AwsSettings, secrets};
+use crate::blocking::{BlockingReader, LastValue};
+use crate::reader::{ReadError, ReadSession};
+use crate::{AwsSettings, secrets};
 
 /// Secrets that were fetched from AWS. A secret that cannot be fetched again keeps its last value.
 #[derive(Default)]

@@ -12,16 +12,16 @@ use aws_credential_types::Credentials;
 use aws_credential_types::provider::ProvideCredentials as _;
 use aws_sigv4::http_request::SigningSettings;
 use aws_smithy_types::body::SdkBody;
+use hookgate_net::error_chain;
 use http::{Request, Response, StatusCode};
 use http_body_util::{BodyExt as _, LengthLimitError, Limited};
 use tokio::time::{sleep, timeout};
 use zeroize::Zeroizing;
 
-use super::connector::HyperClient;
-use super::endpoint::Service;
-use super::sigv4::{self, SigningScope};
-use super::{AwsHttpClient, AwsSettings, CallFailure, configuration};
-use crate::error_chain;
+use crate::connector::HyperClient;
+use crate::endpoint::Service;
+use crate::sigv4::{self, SigningScope};
+use crate::{AwsHttpClient, AwsSettings, CallFailure, configuration};
 
 /// The maximum size of a response, in MiB. This is enough for a configuration with about 100,000 sources.
 const MAX_MIB: usize = 16;
@@ -39,7 +39,7 @@ const RENEWAL_RETRY: Duration = Duration::from_secs(30);
 const MAX_MESSAGE: usize = 500;
 
 /// A response whose body may contain a secret, and is therefore zeroed on drop.
-pub(super) type SensitiveResponse = Response<Zeroizing<Vec<u8>>>;
+pub(crate) type SensitiveResponse = Response<Zeroizing<Vec<u8>>>;
 
 /// The reason why an object or a secret could not be read from AWS.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -59,7 +59,7 @@ impl ReadError {
     }
 
     /// Creates the error for an unsuccessful response.
-    pub(super) fn of(status: StatusCode, code: Option<&str>, message: Option<&str>) -> Self {
+    pub(crate) fn of(status: StatusCode, code: Option<&str>, message: Option<&str>) -> Self {
         // Keep only the first line. Later lines can quote the request, including its session token.
         let message = message.and_then(|text| text.lines().next());
         let message = message.unwrap_or("no message").chars().take(MAX_MESSAGE);
@@ -68,17 +68,17 @@ impl ReadError {
         Self::Failed(CallFailure::answered(status.as_u16(), code, text))
     }
 
-    pub(super) fn refused(text: String) -> Self {
+    pub(crate) fn refused(text: String) -> Self {
         Self::Failed(CallFailure::Refused(text))
     }
 
-    pub(super) fn away(text: String) -> Self {
+    pub(crate) fn away(text: String) -> Self {
         Self::Failed(CallFailure::Ambiguous(text))
     }
 }
 
 /// An AWS service and its signing settings.
-pub(super) struct AwsService {
+pub(crate) struct AwsService {
     /// The service.
     pub kind: Service,
     /// Returns the settings for signing requests to the service.
@@ -88,7 +88,7 @@ pub(super) struct AwsService {
 /// Keeps connections and credentials from one [`ReadSession`] to the next.
 pub struct AwsReader {
     config: SdkConfig,
-    pub(super) http: HyperClient,
+    pub(crate) http: HyperClient,
     credentials: Option<Credentials>,
     retry_at: Option<SystemTime>,
     patience: Duration,
@@ -136,7 +136,7 @@ impl AwsReader {
     }
 
     /// Returns the current time from the time source that the SDK uses for signing.
-    pub(super) fn now(&self) -> SystemTime {
+    pub(crate) fn now(&self) -> SystemTime {
         self.config.time_source().unwrap_or_default().now()
     }
 
@@ -154,13 +154,13 @@ impl AwsReader {
 /// an outage costs only one timeout.
 pub struct ReadSession<'a> {
     reader: &'a AwsReader,
-    pub(super) credentials: Credentials,
+    pub(crate) credentials: Credentials,
     silent: RefCell<HashMap<String, ReadError>>,
 }
 
 impl ReadSession<'_> {
     /// Returns the region `known`, or the configured region if `known` is `None`.
-    pub(super) fn region<'a>(&'a self, known: Option<&'a str>) -> Result<&'a str, ReadError> {
+    pub(crate) fn region<'a>(&'a self, known: Option<&'a str>) -> Result<&'a str, ReadError> {
         // The region becomes part of a host name, so it must be a valid DNS label.
         let is_label = |text: &str| text.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-');
         match known.or(self.reader.config.region().map(AsRef::as_ref)) {
@@ -175,18 +175,18 @@ impl ReadSession<'_> {
     }
 
     /// Returns the custom endpoint of a service, if one is configured.
-    pub(super) fn endpoint(&self, service: &AwsService) -> Option<String> {
+    pub(crate) fn endpoint(&self, service: &AwsService) -> Option<String> {
         service.kind.custom_url(&self.reader.config)
     }
 
     /// Returns the host name of the service's endpoint at AWS in `region`.
-    pub(super) fn host(&self, service: &AwsService, region: &str) -> Result<String, ReadError> {
+    pub(crate) fn host(&self, service: &AwsService, region: &str) -> Result<String, ReadError> {
         let host = service.kind.host(&self.reader.config, region);
         host.map_err(|error| ReadError::Unfit(error.to_string()))
     }
 
     /// Signs and sends a request, and retries after temporary failures. `judge` converts each response into a result.
-    pub(super) async fn ask<T>(
+    pub(crate) async fn ask<T>(
         &self,
         service: &AwsService,
         region: &str,

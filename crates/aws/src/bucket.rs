@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use aws_smithy_types::body::SdkBody;
 use bytes::Bytes;
+use hookgate_net::error_chain;
 use hookgate_process::priority::lower_if_large;
 use http::{Request, Response, StatusCode};
 use http_body_util::BodyExt as _;
@@ -11,12 +12,11 @@ use hyper::body::Body as _;
 use tokio::sync::Mutex;
 use tokio::time::sleep;
 
-use super::AwsSettings;
-use super::connector::HyperClient;
-use super::reader::{AwsReader, ReadError};
-use super::s3::{S3, url_of_bucket};
-use super::sigv4::{self, SigningScope};
-use crate::error_chain;
+use crate::AwsSettings;
+use crate::connector::HyperClient;
+use crate::reader::{AwsReader, ReadError};
+use crate::s3::{S3, url_of_bucket};
+use crate::sigv4::{self, SigningScope};
 
 /// The timeout for connecting, and for obtaining credentials.
 const CONNECT: Duration = Duration::from_secs(5);

@@ -15,14 +15,13 @@ use aws_smithy_runtime_api::client::result::ConnectorError;
 use aws_smithy_runtime_api::client::runtime_components::RuntimeComponents;
 use aws_smithy_types::body::SdkBody;
 use aws_smithy_types::date_time::{DateTime, Format as DateFormat};
+use hookgate_net::address::FilteringResolver;
+use hookgate_net::client::{ClientOptions, PooledClient};
+use hookgate_net::proxy::Proxy;
+use hookgate_net::tls;
 use hookgate_process::clock::SharedClock;
 use hookgate_process::clock::skew::ClockSkew;
 use rustls::ClientConfig;
-
-use crate::address::FilteringResolver;
-use crate::client::{ClientOptions, PooledClient};
-use crate::proxy::Proxy;
-use crate::tls;
 
 /// The released log target, which filters and queries depend on. It differs from the module path.
 const LOG_TARGET: &str = "hookgate::aws";
@@ -36,7 +35,7 @@ const IDLE: Duration = Duration::from_secs(15);
 
 /// A failure after the connection was established, so AWS may have received the request.
 #[derive(Debug)]
-pub(super) struct ResponseLost(Box<dyn Error + Send + Sync>);
+pub(crate) struct ResponseLost(Box<dyn Error + Send + Sync>);
 
 impl fmt::Display for ResponseLost {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -55,7 +54,7 @@ impl Error for ResponseLost {
 #[error("timed out waiting for the response")]
 struct ResponseTimeout;
 
-pub(super) type HyperClient = PooledClient<SdkBody>;
+pub(crate) type HyperClient = PooledClient<SdkBody>;
 type Timeouts = (Option<Duration>, Option<Duration>);
 
 /// Measures clock skew: the tracker that receives the `Date` of each response, and the local clock to compare it with.
@@ -88,7 +87,7 @@ impl AwsHttpClient {
         SharedHttpClient::new(Self::new(timeout, compared, proxy))
     }
 
-    pub(super) fn new(
+    pub(crate) fn new(
         timeout: Duration,
         compared: Option<SkewMonitor>,
         proxy: Option<Proxy>,
@@ -107,7 +106,7 @@ impl AwsHttpClient {
         }
     }
 
-    pub(super) fn connector(
+    pub(crate) fn connector(
         &self,
         connect: Option<Duration>,
         read: Option<Duration>,
@@ -144,7 +143,7 @@ impl HttpClient for AwsHttpClient {
 }
 
 #[derive(Clone)]
-pub(super) struct AwsConnector {
+pub(crate) struct AwsConnector {
     pub client: HyperClient,
     read: Option<Duration>,
     compared: Option<SkewMonitor>,

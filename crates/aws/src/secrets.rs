@@ -12,8 +12,8 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
-use super::endpoint::Service;
-use super::reader::{AwsService, ReadError, ReadSession, SensitiveResponse};
+use crate::endpoint::Service;
+use crate::reader::{AwsService, ReadError, ReadSession, SensitiveResponse};
 
 /// The maximum number of concurrent requests.
 const AT_ONCE: usize = 8;

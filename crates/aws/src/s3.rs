@@ -4,10 +4,10 @@ use http::header::{ETAG, IF_NONE_MATCH};
 use http::{HeaderValue, Request, StatusCode};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
-use super::endpoint::{Service, bucket_url};
-use super::reader::{AwsService, ReadError, ReadSession, SensitiveResponse};
+use crate::endpoint::{Service, bucket_url};
+use crate::reader::{AwsService, ReadError, ReadSession, SensitiveResponse};
 
-pub(super) const S3: AwsService = AwsService {
+pub(crate) const S3: AwsService = AwsService {
     kind: Service::S3,
     signing: super::sigv4::s3_settings,
 };
@@ -86,7 +86,7 @@ impl S3Object {
     }
 }
 
-pub(super) fn url_of_bucket(
+pub(crate) fn url_of_bucket(
     round: &ReadSession<'_>,
     bucket: &str,
     region: &str,

@@ -6,9 +6,9 @@ use std::fmt;
 use aws_smithy_runtime_api::client::orchestrator::HttpResponse;
 use aws_smithy_runtime_api::client::result::SdkError;
 use aws_smithy_types::error::metadata::ProvideErrorMetadata;
+use hookgate_net::error_chain;
 
-use super::connector::ResponseLost;
-use crate::error_chain;
+use crate::connector::ResponseLost;
 
 /// A failed AWS call, classified by what happened to the request.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -23,7 +23,7 @@ pub enum CallFailure {
 
 impl CallFailure {
     /// Classifies an error response by its HTTP status and AWS error code.
-    pub(super) fn answered(status: u16, code: &str, text: String) -> Self {
+    pub(crate) fn answered(status: u16, code: &str, text: String) -> Self {
         match status {
             _ if status == 429 || is_throttle(code) => Self::Busy(text),
             500..600 => Self::Ambiguous(text),

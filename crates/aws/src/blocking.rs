@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use tokio::runtime::Runtime;
 
-use super::AwsSettings;
-use super::reader::{AwsReader, ReadError, ReadSession};
+use crate::AwsSettings;
+use crate::reader::{AwsReader, ReadError, ReadSession};
 
 /// The default timeout of each request to AWS.
 const PATIENCE: Duration = Duration::from_secs(5);

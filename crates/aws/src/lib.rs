@@ -26,7 +26,7 @@ use aws_config::stalled_stream_protection::StalledStreamProtectionConfig;
 use aws_config::timeout::TimeoutConfig;
 use aws_config::{BehaviorVersion, Region, SdkConfig};
 
-use crate::proxy::Proxy;
+use hookgate_net::proxy::Proxy;
 
 pub use connector::{AwsHttpClient, SkewMonitor};
 pub use endpoint::queue_region;
