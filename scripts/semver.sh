@@ -27,18 +27,25 @@ RUSTC_BOOTSTRAP=1 exec rustdoc "$@" -Z unstable-options --output-format json --d
 RUSTDOC
 chmod +x "$work/rustdoc"
 
-# document CHECKOUT NAME: generates rustdoc JSON. cargo-semver-checks could do this itself, but it ignores Cargo.lock.
+# document CHECKOUT NAME CRATE...: generates rustdoc JSON. cargo-semver-checks could do this, but it ignores Cargo.lock.
 document() {
+    local packages=("${@:3}")
     # Both checkouts share the compiled dependencies. Remove the workspace crates' fingerprints, or cargo would reuse
     # one checkout's crates for the other.
     rm -rf "$work"/debug/.fingerprint/hookgate-* "$work/doc"
     CARGO_INCREMENTAL=0 RUSTDOC=$work/rustdoc cargo doc --quiet --locked --no-deps --lib --manifest-path "$1/Cargo.toml" \
-        --target-dir "$work" "${crates[@]/#/--package=}"
+        --target-dir "$work" "${packages[@]/#/--package=}"
     mv "$work/doc" "$work/json/$2"
 }
 echo "semver: extracting the public APIs of $release and of this checkout"
-document "$work/released" released
-document . current
+document "$work/released" released "${crates[@]}"
+# hookgate-consumer re-exports items of these crates, which cargo-semver-checks sees only in one merged file.
+mapfile -t reexported < <(sed -n '/^\[dependencies/,/^$/s/^\(hookgate-[a-z-]*\).*/\1/p' consumer/Cargo.toml)
+document . current "${crates[@]}" "${reexported[@]}"
+files=()
+for crate in hookgate-consumer "${reexported[@]}"; do files+=("$work/json/current/${crate//-/_}.json"); done
+scripts/merge_rustdoc.py "${files[@]}" >"$work/json/merged.json"
+mv "$work/json/merged.json" "${files[0]}"
 
 for crate in "${crates[@]}"; do
     echo "semver: checking $crate"
