@@ -112,6 +112,7 @@ impl AnyParking {
             self.assign_id(None).await?;
             if !matches!(self, Self::File(_)) {
                 tracing::warn!(
+                    target: "hookgate_consumer::worker",
                     "the parking store had no id, so it is new, was emptied, or comes from release 0.3.0\n\
                      hint: unless this is the first start or an upgrade, its backlogs, parked events and pauses are \
                      lost; check [parking], or restore it from the database's backup"

@@ -46,8 +46,8 @@ pub(super) async fn watch_parking(parking: Arc<AnyParking>, telemetry: Arc<Telem
             first = first.or_else(|| found.id.clone());
             let is_lost = found.id != first;
             match (telemetry.parking_lost.set(i64::from(is_lost)), is_lost) {
-                (0, true) => tracing::error!("{PARKING_LOST}"),
-                (1, false) => tracing::info!("the parking store was restored"),
+                (0, true) => tracing::error!(target: "hookgate_consumer::worker", "{PARKING_LOST}"),
+                (1, false) => tracing::info!(target: "hookgate_consumer::worker", "the parking store was restored"),
                 _ => {}
             }
         }
@@ -105,7 +105,7 @@ async fn check<F: Future<Output = Option<bool>>>(
     if !settings.contains_key(&name) {
         backlog.put_setting(&name, "true").await.ok()?;
     } else if was_absent {
-        tracing::error!(
+        tracing::error!(target: "hookgate_consumer::worker",
             "{store} was emptied, or is not the one that was used before: {consequence}\n\
              hint: delivery continues; check the store's address, or restore it from its backup"
         );
