@@ -40,7 +40,7 @@ pub fn shared_system_roots() -> Arc<RootCertStore> {
 }
 
 /// Returns the certificate authorities that the system trusts, or the reason why there are none.
-pub(crate) fn try_system_roots() -> Result<RootCertStore, String> {
+pub fn try_system_roots() -> Result<RootCertStore, String> {
     let found = rustls_native_certs::load_native_certs();
     let roots = roots(found.certs);
     match (roots.is_empty(), found.errors.first()) {
