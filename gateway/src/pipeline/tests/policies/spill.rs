@@ -179,7 +179,7 @@ async fn a_spilled_event_keeps_its_chosen_ordering_key() {
 
 #[tokio::test]
 async fn a_large_event_keeps_its_chosen_ordering_key_whether_or_not_it_is_spilled() {
-    let padding = "x".repeat(hookgate_message::MAX_MESSAGE);
+    let padding = "x".repeat(MAX_MESSAGE);
     let body: &str = format!(r#"{{"text":"{padding}","customer":"ann"}}"#).leak();
     for is_spilled in [false, true] {
         let (mut rig, _directory) = spilling();
