@@ -6,8 +6,8 @@ use std::process::ExitCode;
 
 use clap::Parser;
 use hookgate::cli::{self, Cli, JsonLines};
-use hookgate::telemetry::target;
 use hookgate_process::log::{LogFormat, LogSettings};
+use hookgate_telemetry::target;
 use mimalloc::MiMalloc;
 
 /// In measurements, mimalloc used a fifth less CPU time per delivery than the glibc allocator.
@@ -15,7 +15,7 @@ use mimalloc::MiMalloc;
 static ALLOCATOR: MiMalloc = MiMalloc;
 
 fn main() -> ExitCode {
-    hookgate::failpoint::setup();
+    hookgate_backend::failpoint::setup();
     let cli = match Cli::try_parse() {
         Ok(cli) => cli,
         Err(error) => return refuse(&error),

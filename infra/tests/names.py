@@ -34,10 +34,10 @@ for name, kind, labels in re.findall(r"^\| `(hookgate_\w+)` \| (\w+) \| ([^|]*) 
 if len(metrics) < 20:
     sys.exit("docs/reference/metrics.md has no table that can be read\nhint: compare this script with it")
 # A metric with labels is told only once it has a series, and so can be missed when that page is made.
-for file in [root / "gateway/src/telemetry.rs", *(root / "gateway/src/telemetry").glob("*.rs")]:
+for file in [root / "crates/telemetry/src/lib.rs", *(root / "crates/telemetry/src").glob("*.rs")]:
     for name in re.findall(r'\.register(?:_with_unit)?\(\s*"(\w+)"', file.read_text()):
         if not any(re.fullmatch(rf"hookgate_{name}(_seconds|_bytes)?(_total)?", listed) for listed in metrics):
-            problems.append(f"docs/reference/metrics.md lacks `hookgate_{name}`: give it a series in `used` of gateway/src/telemetry/tests.rs")
+            problems.append(f"docs/reference/metrics.md lacks `hookgate_{name}`: give it a series in `used` of crates/telemetry/src/tests.rs")
 
 # The worker's, from the code: `register(NAME, …, self.FIELD.clone())`, each field of a type.
 worker_telemetry = text("consumer/src/telemetry.rs")
@@ -114,17 +114,17 @@ for name, label in re.findall(r'"(hookgate_worker_\w+)", "\w+", merge\(local\.se
         problems.append(f"modules/worker/alarms.tf: `{name}` has no label `{label}`")
 
 # Outcomes and steps.
-telemetry = text("gateway/src/telemetry/labels.rs")
+telemetry = text("crates/telemetry/src/labels.rs")
 names = set(re.findall(r'Self::\w+ => "([a-z-]+)"', telemetry))
 dashboard = text("infra/modules/observability/dashboard.tf")
 for local in ["outcomes", "steps"]:
     listed = re.search(rf"{local}\s*= \[(.*?)\]", dashboard).group(1)
-    same(f"dashboard.tf {local}", set(re.findall(r'"([a-z-]+)"', listed)), names, "gateway/src/telemetry/labels.rs")
+    same(f"dashboard.tf {local}", set(re.findall(r'"([a-z-]+)"', listed)), names, "crates/telemetry/src/labels.rs")
 same(
     "alarms",
     set(re.findall(r'(?:outcome|step) = "([a-z-]+)"', text("infra/modules/observability/main.tf"))),
     names,
-    "gateway/src/telemetry/labels.rs",
+    "crates/telemetry/src/labels.rs",
 )
 
 # The Grafana dashboard and the Prometheus alerts.
@@ -176,7 +176,7 @@ def keys_of(struct, file):
 
 # `max_backlog` needs `[parking]` in the gateway's configuration, which the module does not write.
 for variable in ["limits", "tenant_limits"]:
-    odd = fields(variable, variables) ^ (keys_of("Limits", "gateway/src/config/limits.rs") - {"max_backlog"})
+    odd = fields(variable, variables) ^ (keys_of("Limits", "crates/settings/src/limits.rs") - {"max_backlog"})
     if odd:
         problems.append(f"modules/configuration: the keys of `{variable}` are not those of the code: {sorted(odd)}")
 

@@ -142,7 +142,7 @@ class InputsOfThisProject(unittest.TestCase):
             "docs/operations/runbook.md": {"docs", "infra-e2e"},
             "docs/reference/configuration.md": packaging | {"docs", "infra-e2e", "story"},
             "gateway/build.rs": {"install-check"},
-            "gateway/src/embedded/storage/log.rs": {"lint-logs"},
+            "crates/embedded/src/storage/log.rs": {"lint-logs"},
             "gateway/src/lib.rs": {"lint-docs"},
             "infra/modules/queue/main.tf": {"infra-check", "infra-e2e", "infra-plans"},
             "plugins/github/manifest.json": set(),

@@ -6,20 +6,19 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use hookgate_backup::BackupError;
 use hookgate_history::{HistoryError, HistorySettings};
+use hookgate_listeners::client::{self, ClientError};
 use hookgate_net::address::connectable;
 use hookgate_process::admin::AdminToken;
+use hookgate_settings::admin::token;
+use hookgate_settings::aws_environment::AwsEnvironment;
+use hookgate_settings::s3_cache::LastGoodCopy;
+use hookgate_settings::secret::{ProcessEnvironment, SecretRef};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::{CONFIG, FAILED, OK};
-use crate::backup::BackupError;
-use crate::config;
-use crate::config::admin::token;
-use crate::config::aws_environment::AwsEnvironment;
-use crate::config::s3_cache::LastGoodCopy;
-use crate::config::secret::{ProcessEnvironment, SecretRef};
-use crate::http::client::{self, ClientError};
 
 /// Timeout for fetching the admin token from AWS during a health check.
 const HEALTH_PATIENCE: Duration = Duration::from_secs(1);
@@ -47,19 +46,19 @@ pub(super) struct AdminClient {
 #[derive(Debug, thiserror::Error)]
 pub(super) enum AdminClientError {
     #[error("{0}")]
-    Config(config::Problems),
+    Config(hookgate_settings::Problems),
     #[error(transparent)]
     Client(#[from] ClientError),
     #[error(transparent)]
     Backup(#[from] BackupError),
     #[error(transparent)]
-    Recovery(#[from] crate::recovery::RecoveryError),
+    Recovery(#[from] hookgate_recovery::RecoveryError),
     #[error(transparent)]
     History(#[from] HistoryError),
     #[error(transparent)]
     Control(#[from] hookgate_control::ControlError),
     #[error(transparent)]
-    Identity(#[from] crate::service::stores::IdentityError),
+    Identity(#[from] hookgate_service::stores::IdentityError),
     #[error(
         "the admin listener's port is 0 in {}, so the system chose a port when the gateway started\n\
          hint: `serve` printed the address at startup; pass it with `--admin`",
@@ -110,7 +109,9 @@ impl AdminAddress {
     }
 
     /// Loads the settings despite errors in tenants, destinations or routes. Returns `None` if `--admin` was given.
-    pub(super) fn running_settings(&self) -> Result<Option<config::Settings>, AdminClientError> {
+    pub(super) fn running_settings(
+        &self,
+    ) -> Result<Option<hookgate_settings::Settings>, AdminClientError> {
         if self.admin.is_some() {
             return Ok(None);
         }
@@ -141,17 +142,20 @@ impl AdminAddress {
     }
 
     /// Loads the gateway's configuration. Returns `None` if `--admin` was given instead.
-    pub(super) fn configuration(&self) -> Result<Option<config::LoadedConfig>, AdminClientError> {
+    pub(super) fn configuration(
+        &self,
+    ) -> Result<Option<hookgate_settings::LoadedConfig>, AdminClientError> {
         self.admin.is_none().then(|| self.load()).transpose()
     }
 
-    fn load(&self) -> Result<config::LoadedConfig, AdminClientError> {
-        config::load(&self.config, &running_text(&self.config)).map_err(AdminClientError::Config)
+    fn load(&self) -> Result<hookgate_settings::LoadedConfig, AdminClientError> {
+        hookgate_settings::load(&self.config, &running_text(&self.config))
+            .map_err(AdminClientError::Config)
     }
 
     fn configured(
         &self,
-        loaded: &config::LoadedConfig,
+        loaded: &hookgate_settings::LoadedConfig,
         mut fetched: AwsEnvironment,
     ) -> Result<AdminClient, AdminClientError> {
         fetched.fetch_secrets(&loaded.settings, &loaded.settings.admin_token);
@@ -184,12 +188,12 @@ fn running_text(config: &Path) -> AwsEnvironment {
 /// operator needs to reach the process while it rejects a change.
 pub(super) fn running_config(
     file: &Path,
-) -> Result<(config::LoadedConfig, AwsEnvironment), config::Problems> {
+) -> Result<(hookgate_settings::LoadedConfig, AwsEnvironment), hookgate_settings::Problems> {
     let fetched = running_text(file);
-    let loaded = config::read(file, &fetched)?;
-    let matters = |problem: &config::Problem| {
+    let loaded = hookgate_settings::read(file, &fetched)?;
+    let matters = |problem: &hookgate_settings::Problem| {
         let section = problem.path.keys().first().map(String::as_str);
-        problem.severity == config::Severity::Error
+        problem.severity == hookgate_settings::Severity::Error
             && !matches!(section, Some("tenants" | "destinations" | "routes"))
     };
     if loaded.problems.iter().any(matters) {
@@ -199,7 +203,9 @@ pub(super) fn running_config(
 }
 
 /// Reads `[history]` from the configuration of a running process, with the secrets of its database.
-pub(super) fn running_history(file: &Path) -> Result<Option<HistorySettings>, config::Problems> {
+pub(super) fn running_history(
+    file: &Path,
+) -> Result<Option<HistorySettings>, hookgate_settings::Problems> {
     let (loaded, mut fetched) = running_config(file)?;
     fetched.fetch_secrets(&loaded.settings, &loaded.settings.worker.history_secrets);
     loaded.history(&fetched)

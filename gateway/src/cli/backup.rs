@@ -9,18 +9,19 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use hookgate_backup::BackupError;
+use hookgate_backup::target::BackupTarget;
+use hookgate_embedded::snapshot::disk_usage;
 use hookgate_history::HistoryError;
 use hookgate_payloads::Directory;
+use hookgate_recovery::replacement::expect_finished;
+use hookgate_recovery::restore::counted;
+use hookgate_recovery::store::LocalStore;
+use hookgate_recovery::{damage, manifest};
+use hookgate_settings::Settings;
+use sources::BackupSource;
 
 use super::admin_client::{AdminAddress, AdminClientError, exit_code};
-use crate::backup::BackupError;
-use crate::backup::target::{BackupTarget, disk_usage};
-use crate::config::Settings;
-use crate::recovery::replacement::expect_finished;
-use crate::recovery::restore::counted;
-use crate::recovery::store::LocalStore;
-use crate::recovery::{damage, manifest};
-use sources::BackupSource;
 
 /// The interval between progress lines.
 pub(super) const PROGRESS: Duration = Duration::from_secs(2);

@@ -3,9 +3,10 @@
 use std::io::Write;
 use std::path::PathBuf;
 
+use hookgate_service::CheckScope;
+use hookgate_settings::Role;
+
 use super::{CONFIG, OK};
-use crate::config::Role;
-use crate::service::{self, CheckScope};
 
 /// The arguments of `check`.
 #[derive(Debug, clap::Args)]
@@ -30,7 +31,7 @@ pub(super) fn run(check: &CheckCommand, out: &mut dyn Write) -> u8 {
         true => CheckScope::Offline,
         false => CheckScope::Live,
     };
-    let mut problems = service::check_role(&check.config, reach, check.role);
+    let mut problems = hookgate_service::check_role(&check.config, reach, check.role);
     problems.escalate();
     let _ = match check.json {
         true => writeln!(out, "{}", problems.to_json()),

@@ -12,25 +12,25 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use clap::Subcommand;
 use data_encoding::BASE64URL_NOPAD;
+use hookgate_backend::Backend as _;
+use hookgate_backend::delivery::{EventKey, Name};
+use hookgate_backend::store::claims::{self, ClaimReport, ClaimSearchReport};
+use hookgate_backend::store::{Claim, ClaimState};
+use hookgate_listeners::admin::FORGET_HEADER;
+use hookgate_listeners::client::{self, ClientError};
 use hookgate_process::admin::AdminToken;
 use hookgate_process::clock::{Clock as _, SystemClock};
+use hookgate_service::backends::Backends;
+use hookgate_settings::aws_environment::AwsEnvironment;
+use hookgate_settings::{Problems, Settings};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use search::{ClaimSearch, SearchNeed};
 use serde::de::DeserializeOwned;
 use serde_json::json;
 use tokio::time::timeout;
 
 use super::admin_client::runtime;
 use super::{CONFIG, FAILED, OK, help};
-use crate::backend::Backend as _;
-use crate::config::aws_environment::AwsEnvironment;
-use crate::config::{self, Problems, Settings};
-use crate::delivery::{EventKey, Name};
-use crate::http::admin::FORGET_HEADER;
-use crate::http::client::{self, ClientError};
-use crate::service::backends::Backends;
-use crate::store::claims::{self, ClaimReport, ClaimSearchReport};
-use crate::store::{Claim, ClaimState};
-use search::{ClaimSearch, SearchNeed};
 
 /// Timeout for opening the claim store, and for each lookup. A scan of a remote store has only the timeouts of its calls.
 const AT_MOST: Duration = Duration::from_secs(10);
@@ -165,7 +165,7 @@ fn execute(
     out: &mut dyn Write,
     err: &mut dyn Write,
 ) -> Result<u8, ClaimsError> {
-    let loaded = config::open(&options.config).map_err(ClaimsError::Config)?;
+    let loaded = hookgate_settings::open(&options.config).map_err(ClaimsError::Config)?;
     let keys = events
         .iter()
         .map(|event| key_of(event).ok_or_else(|| ClaimsError::Event(event.clone())));

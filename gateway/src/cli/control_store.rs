@@ -2,10 +2,10 @@
 
 use hookgate_control::ControlError;
 use hookgate_process::clock::{Clock as _, SystemClock};
+use hookgate_service::expected_control_store;
+use hookgate_settings::LoadedConfig;
 
 use super::admin_client::AdminClientError;
-use crate::config::LoadedConfig;
-use crate::service::expected_control_store;
 
 /// Makes all processes continue with the store that is there now, or else with an empty one. Describes the changes.
 pub(super) fn accept_loss(loaded: &LoadedConfig) -> Result<Vec<String>, AdminClientError> {

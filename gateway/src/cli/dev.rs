@@ -4,11 +4,11 @@ use std::io::Write;
 use std::path::PathBuf;
 
 use clap::Subcommand;
+use hookgate_service::backends::{Backends, CreatedResource};
+use hookgate_settings::Settings;
+use hookgate_settings::aws_environment::AwsEnvironment;
 
 use super::{CONFIG, FAILED, OK, help};
-use crate::config::aws_environment::AwsEnvironment;
-use crate::config::{self, Settings};
-use crate::service::backends::{Backends, CreatedResource};
 
 /// The subcommands of `dev`.
 #[derive(Debug, Subcommand)]
@@ -25,7 +25,7 @@ pub enum DevCommand {
 /// Runs a `dev` subcommand and returns its exit code.
 pub(super) fn run(command: &DevCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
     let DevCommand::CreateTables { config } = command;
-    let settings = match config::open(config) {
+    let settings = match hookgate_settings::open(config) {
         Ok(loaded) => loaded.settings,
         Err(problems) => {
             let _ = writeln!(err, "{problems}");

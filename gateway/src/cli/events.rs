@@ -5,6 +5,7 @@ use std::io::Write;
 use std::time::{Duration, UNIX_EPOCH};
 
 use clap::Subcommand;
+use hookgate_backend::queue::{LimitsStatus, QueueSummary};
 use hookgate_message::{attribute, escape};
 use hookgate_process::clock::{Clock as _, SystemClock};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
@@ -15,7 +16,6 @@ use uuid::Uuid;
 use super::admin_client::{AdminAddress, AdminClient, AdminClientError, exit_code, runtime};
 use super::cursor::QueueCursor;
 use super::{help, table};
-use crate::queue::{LimitsStatus, QueueSummary};
 
 /// Number of events per request. This is the admin listener's maximum page size.
 const PAGE: usize = 500;

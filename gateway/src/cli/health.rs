@@ -8,13 +8,13 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
+use hookgate_listeners::client::{self, ClientError};
 use http::StatusCode;
 use serde_json::Value;
 use tokio::time::timeout;
 
 use super::admin_client::{AdminAddress, AdminClient, AdminClientError};
 use super::{FAILED, OK};
-use crate::http::client::{self, ClientError};
 
 /// Timeout for the gateway's response. It is shorter than the default timeout of health checks (5 s in ECS).
 const AT_MOST: Duration = Duration::from_secs(3);

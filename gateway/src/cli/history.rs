@@ -18,11 +18,11 @@ use clap::{Args, Subcommand};
 use hookgate_history::{Filter, Gap, HistoryStore, Timeline};
 use hookgate_message::{Message, escape};
 use hookgate_process::clock::{Clock as _, SystemClock};
+use hookgate_settings::problem::KeyPath;
+use hookgate_settings::{Problem, Problems};
 
 use super::admin_client::{AdminClientError, exit_code, running_history};
 use super::{ConfigFile, help};
-use crate::config::problem::KeyPath;
-use crate::config::{Problem, Problems};
 
 /// The maximum number of timelines that `show` prints.
 const MAX_TIMELINES: usize = 20;

@@ -7,17 +7,17 @@ use std::path::{Path, PathBuf};
 
 use hookgate_config::problem::nearest;
 use hookgate_config::starter::{self, FileOutcome};
+use hookgate_listeners::sqs::access_secret::new_secret;
 use hookgate_message::Name;
 use hookgate_plugin_host::Manifest;
 use hookgate_plugin_host::manifest::SecretKind;
+use hookgate_providers::registry::Registry;
+use hookgate_settings::Severity;
+use hookgate_settings::secret::Environment;
+use template::Template;
 use zeroize::Zeroizing;
 
 use super::told;
-use crate::config::secret::Environment;
-use crate::config::{self, Severity};
-use crate::http::sqs::access_secret::new_secret;
-use crate::providers::registry::Registry;
-use template::Template;
 
 /// The arguments of `init`.
 #[derive(Debug, clap::Args)]
@@ -130,7 +130,7 @@ impl Environment for Draft<'_> {
 fn write(template: &Template<'_>) -> Result<Vec<FileOutcome>, String> {
     let text = template.text();
     // Only the arguments can make the text invalid, so the errors are reported without its line numbers.
-    if let Err(problems) = config::load(Path::new("draft"), &Draft(&text)) {
+    if let Err(problems) = hookgate_settings::load(Path::new("draft"), &Draft(&text)) {
         let errors = problems
             .iter()
             .filter(|problem| problem.severity == Severity::Error)

@@ -6,6 +6,8 @@ use std::collections::BTreeMap;
 use std::io::Write;
 use std::time::Duration;
 
+use hookgate_listeners::admin::OBJECTS_PATH;
+use hookgate_listeners::client::{self, ClientError, Endpoint, UrlError};
 use hookgate_message::{Message, Received, escape};
 use hookgate_net::forward::{Forwarding, RequestMode};
 use hookgate_process::clock::{Clock as _, SystemClock};
@@ -17,8 +19,6 @@ use uuid::Uuid;
 use super::admin_client::{AdminAddress, AdminClient, AdminClientError, exit_code, runtime};
 use super::cursor::QueueCursor;
 use super::source;
-use crate::http::admin::OBJECTS_PATH;
-use crate::http::client::{self, ClientError, Endpoint, UrlError};
 
 /// Number of events fetched per request. It is small because each event can be as large as the queue's maximum message.
 const PAGE: usize = 20;

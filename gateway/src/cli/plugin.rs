@@ -17,16 +17,15 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use data_encoding::HEXLOWER;
+pub use error::PluginCommandError;
 use hookgate_plugin_host::{Plugin, crypto};
-
-use super::{ConfigFile, help};
-use crate::plugin_tools::scaffold::{self};
-use crate::plugin_tools::vectors::{self};
+use hookgate_plugin_tools::scaffold;
+use hookgate_plugin_tools::vectors;
 use inspect::inspect;
 use load::{PluginFile, read};
 use verify::VectorTest;
 
-pub use error::PluginCommandError;
+use super::{ConfigFile, help};
 
 /// The subcommands of `plugin`.
 #[derive(Debug, clap::Subcommand)]

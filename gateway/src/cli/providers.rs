@@ -7,12 +7,11 @@ use std::time::Duration;
 
 use hookgate_plugin_host::manifest::Evidence;
 use hookgate_plugin_host::{Manifest, Sandbox, SandboxLimits};
+use hookgate_providers::registry::{Loader, PinnedDigests, Registry};
+use hookgate_settings::settings::PluginDirectory;
 use serde_json::{Value, json};
 
 use super::{CONFIG, FAILED, OK};
-use crate::config;
-use crate::config::settings::PluginDirectory;
-use crate::providers::registry::{Loader, PinnedDigests, Registry};
 
 /// Maximum width to which a column is padded. A longer cell shifts the rest of its own row only.
 const WIDEST: usize = 75;
@@ -41,7 +40,7 @@ pub(super) fn run(command: &ProvidersCommand, out: &mut dyn Write, err: &mut dyn
             let directory = PluginDirectory::of(Path::new(""), command.plugins.as_deref());
             (directory, SandboxLimits::default())
         }
-        Some(file) => match config::open(file) {
+        Some(file) => match hookgate_settings::open(file) {
             Ok(loaded) => {
                 let settings = loaded.settings;
                 (settings.plugin_directory, settings.plugin)

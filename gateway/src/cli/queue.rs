@@ -8,17 +8,17 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
+use hookgate_backend::queue::consume::QueueId;
 use hookgate_config::starter::store_secret;
+use hookgate_listeners::sqs::access_secret::new_secret;
+use hookgate_listeners::sqs::{key_id, queue_url};
 use hookgate_net::address::connectable;
+use hookgate_settings::Settings;
+use hookgate_settings::aws_environment::AwsEnvironment;
+use hookgate_settings::secret::SecretRef;
+use hookgate_settings::settings::QUEUE_LISTEN;
 
 use super::{CONFIG, ConfigFile, FAILED, OK, help};
-use crate::config::aws_environment::AwsEnvironment;
-use crate::config::secret::SecretRef;
-use crate::config::settings::QUEUE_LISTEN;
-use crate::config::{self, Settings};
-use crate::http::sqs::access_secret::new_secret;
-use crate::http::sqs::{key_id, queue_url};
-use crate::queue::consume::QueueId;
 
 /// The subcommands of `queue`.
 #[derive(Debug, Subcommand)]
@@ -61,13 +61,14 @@ enum KeysError {
 pub(super) fn run(command: &QueueCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
     let QueueCommand::Keys(KeysCommand::New { id, file }) = command;
     // Tolerate errors in the configuration, because having no access key yet is one of them.
-    let settings = match config::read(&file.config, &AwsEnvironment::text_of(&file.config)) {
-        Ok(loaded) => loaded.settings,
-        Err(problems) => {
-            let _ = writeln!(err, "{problems}");
-            return CONFIG;
-        }
-    };
+    let settings =
+        match hookgate_settings::read(&file.config, &AwsEnvironment::text_of(&file.config)) {
+            Ok(loaded) => loaded.settings,
+            Err(problems) => {
+                let _ = writeln!(err, "{problems}");
+                return CONFIG;
+            }
+        };
     if settings.backend.queue_directory().is_none() {
         let _ = writeln!(
             err,
@@ -94,7 +95,8 @@ fn new_key(
     let (listener, none) = (settings.consumers.as_ref(), BTreeMap::new());
     let configured = listener.map_or(&none, |listener| &listener.access_keys);
     let place_of = |id: &str| {
-        let beside = || SecretRef::File(config::directory_of(config).join(format!("{id}.key")));
+        let beside =
+            || SecretRef::File(hookgate_settings::directory_of(config).join(format!("{id}.key")));
         configured.get(id).cloned().unwrap_or_else(beside)
     };
     let fetched = AwsEnvironment::secrets_of(settings, settings.access_keys());

@@ -7,16 +7,16 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use hookgate_config::problem::io_reason;
+use hookgate_listeners::recorder::{Exchange, Recorder, RecorderEvent};
+use hookgate_listeners::{ListenError, route};
 use hookgate_message::escape;
 use hookgate_net::address::connectable;
+use hookgate_plugin_tools::recordings::Recordings;
+use hookgate_settings::Settings;
 
 use super::admin_client::runtime;
 use super::source::{self, SourceError};
 use super::{CONFIG, ConfigFile, FAILED};
-use crate::config::{self, Settings};
-use crate::http::recorder::{Exchange, Recorder, RecorderEvent};
-use crate::http::{self, ListenError, route};
-use crate::plugin_tools::recordings::Recordings;
 
 /// The default port, which is also that of the management API.
 const PORT: u16 = 8082;
@@ -65,7 +65,7 @@ enum RecordError {
 
 /// Records until the process is terminated. Returns only on failure.
 pub(super) fn run(record: &RecordCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
-    let settings = match config::open(&record.config.config) {
+    let settings = match hookgate_settings::open(&record.config.config) {
         Ok(loaded) => loaded.settings,
         Err(problems) => {
             let _ = writeln!(err, "{problems}");
@@ -93,7 +93,7 @@ impl RecordCommand {
         if to.addresses.contains(&connectable(listen)) {
             return Err(RecordError::Round(listen));
         }
-        let listener = http::listen(listen, "--listen").await?;
+        let listener = hookgate_listeners::listen(listen, "--listen").await?;
         let files = Recordings::open(&self.out);
         let mut keeper = RecordingWriter {
             files: files.map_err(|error| RecordError::Folder(self.out.clone(), error))?,
@@ -108,7 +108,7 @@ impl RecordCommand {
         let limits = settings.http.clone();
         let (recorder, mut seen) = Recorder::new(to, limits.clone());
         let (recorder, never) = (Arc::new(recorder), std::future::pending());
-        tokio::spawn(http::serve(
+        tokio::spawn(hookgate_listeners::serve(
             listener,
             None,
             recorder,

@@ -6,13 +6,14 @@ use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::thread;
 use std::time::Instant;
 
+use hookgate_recovery::restore::RestoreRequest;
+use hookgate_recovery::store::LocalStore;
+use hookgate_recovery::{RecoveryError, RecoveryOutput};
+use hookgate_settings::Settings;
+
 use super::ConfigFile;
 use super::admin_client::{AdminClientError, exit_code, running_config};
 use super::backup::{PROGRESS, size};
-use crate::config::Settings;
-use crate::recovery::restore::RestoreRequest;
-use crate::recovery::store::LocalStore;
-use crate::recovery::{self, RecoveryError, RecoveryOutput};
 
 pub(super) const RESTORE_HELP: &str = "\
 Examples:
@@ -76,7 +77,7 @@ pub(super) fn restore(command: &RestoreCommand, out: &mut dyn Write, err: &mut d
 pub(super) fn repair(command: &RepairCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
     run(&command.file, out, err, |settings, output| {
         Ok(
-            match recovery::repair::repair(settings, command.dry_run, output)? {
+            match hookgate_recovery::repair::repair(settings, command.dry_run, output)? {
                 false => "No damage was found.",
                 true if command.dry_run => "This was a dry run, and nothing was changed.",
                 true => {

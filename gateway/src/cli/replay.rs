@@ -3,20 +3,20 @@
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
+use hookgate_backend::delivery::RejectKind;
+use hookgate_ingest::outcome::Outcome;
+use hookgate_listeners::client::{BufferedResponse, ClientError};
+use hookgate_listeners::route;
 use hookgate_message::escape;
 use hookgate_plugin_host::sample::{self, SampleError, SampleRequest};
+use hookgate_plugin_tools::vectors::{self, Expectation, Vector, VectorsError};
 use hookgate_process::clock::{Clock as _, SystemClock};
+use hookgate_settings::LoadedConfig;
 
 use super::admin_client::runtime;
 use super::send::{post, show};
 use super::source::{self, ConfiguredSources, SourceError};
 use super::{CONFIG, ConfigFile, FAILED, OK};
-use crate::config::{self, LoadedConfig};
-use crate::delivery::RejectKind;
-use crate::http::client::{BufferedResponse, ClientError};
-use crate::http::route;
-use crate::outcome::Outcome;
-use crate::plugin_tools::vectors::{self, Expectation, Vector, VectorsError};
 
 /// The arguments of `replay`.
 #[derive(Debug, clap::Args)]
@@ -56,7 +56,7 @@ enum ReplayError {
 
 /// Sends the deliveries. Returns exit code 0 if every response matched the expectation in its file.
 pub(super) fn run(replay: &ReplayCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
-    let loaded = config::open(&replay.config.config);
+    let loaded = hookgate_settings::open(&replay.config.config);
     let (code, message) = match loaded.map(|loaded| replay.run(&loaded, out)) {
         Ok(Ok(0)) => return OK,
         Ok(Ok(odd)) => (

@@ -11,15 +11,15 @@ use hookgate_config::problem::io_reason;
 use hookgate_consumer::hosted::preview::Audience;
 use hookgate_control::{ControlStore, EventPreview, TenantConfig};
 use hookgate_message::{Message, escape};
+use hookgate_service::preview::describe;
+use hookgate_settings::LoadedConfig;
+use hookgate_settings::aws_environment::AwsEnvironment;
 
 use super::admin_client::{AdminClientError, exit_code, runtime};
 use super::api::ApiCommand as _;
 use super::api::objects::ApiRoutesCommand;
 use super::help;
 use super::history::{self, SourceFilter};
-use crate::config::aws_environment::AwsEnvironment;
-use crate::config::{self, LoadedConfig};
-use crate::service::preview::describe;
 
 /// The subcommands of `routes`.
 #[derive(Debug, Subcommand)]
@@ -128,7 +128,8 @@ impl RouteTest {
     }
 
     fn run(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), AdminClientError> {
-        let loaded = config::open(&self.within.file.config).map_err(AdminClientError::Config)?;
+        let loaded =
+            hookgate_settings::open(&self.within.file.config).map_err(AdminClientError::Config)?;
         let fetched = self.fetched.as_ref().map(|path| {
             std::fs::read(path).map_err(|error| {
                 failed(format!(

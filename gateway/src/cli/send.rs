@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use hookgate_listeners::client::{self, BufferedResponse, ClientError, Endpoint};
 use hookgate_message::escape;
 use hookgate_plugin_host::sample::{self, SampleError, SampleRequest, SampleValues};
 use hookgate_process::clock::{Clock, SystemClock};
@@ -17,8 +18,6 @@ use hookgate_process::clock::{Clock, SystemClock};
 use super::admin_client::runtime;
 use super::source::{self, ConfiguredSources, SourceError};
 use super::{ConfigFile, FAILED, OK};
-use crate::config;
-use crate::http::client::{self, BufferedResponse, ClientError, Endpoint};
 
 /// The arguments of `send`.
 #[derive(Debug, clap::Args)]
@@ -83,7 +82,8 @@ pub(super) fn run(send: &SendCommand, out: &mut dyn Write, err: &mut dyn Write) 
 
 impl SendCommand {
     fn run(&self, out: &mut dyn Write) -> Result<bool, SendError> {
-        let mut loaded = config::open(&self.config.config).map_err(SourceError::Config)?;
+        let mut loaded =
+            hookgate_settings::open(&self.config.config).map_err(SourceError::Config)?;
         let name = source::meant(self.source.as_deref(), &loaded.settings)?;
         // Drop the other sources, so that their secrets are not fetched.
         let all = Arc::make_mut(&mut loaded.settings.sources);

@@ -2,9 +2,10 @@
 
 use std::io::Write;
 
+use hookgate_service::{Service, ServiceError};
+use hookgate_settings::Role;
+
 use super::{CONFIG, ConfigFile, FAILED, OK};
-use crate::config::Role;
-use crate::service::{Service, ServiceError};
 
 /// The arguments of `serve`.
 #[derive(Debug, clap::Args)]

@@ -3,17 +3,16 @@
 
 use std::sync::Arc;
 
+use hookgate_ingest::tenants::{Source, SourcePolicy, Tenants};
+use hookgate_listeners::client::{Endpoint, UrlError};
 use hookgate_net::address::connectable;
 use hookgate_plugin_host::{Sandbox, SandboxError, SourceSetup, WasmPlugin};
 use hookgate_process::clock::{SharedClock, SystemClock};
-
-use crate::config::aws_environment::AwsEnvironment;
-use crate::config::problem::nearest;
-use crate::config::tls::TlsListener;
-use crate::config::{LoadedConfig, Problems, Settings};
-use crate::http::client::{Endpoint, UrlError};
-use crate::providers::registry::Registry;
-use crate::tenants::{Source, SourcePolicy, Tenants};
+use hookgate_providers::registry::Registry;
+use hookgate_settings::aws_environment::AwsEnvironment;
+use hookgate_settings::problem::nearest;
+use hookgate_settings::tls::TlsListener;
+use hookgate_settings::{LoadedConfig, Problems, Settings};
 
 /// Maximum number of sources listed in the hint for an unknown source.
 const MOST_NAMED: usize = 20;

@@ -5,12 +5,12 @@ use std::io::{self, Write};
 use std::time::Duration;
 
 use hookgate_consumer::hosted::{DestinationStatus, WorkerStatus};
+use hookgate_ingest::spill::SpillStatus;
+use hookgate_listeners::admin::status::{QueueStatus, SourceStatus, StatusReport};
 use hookgate_message::escape;
 
 use super::admin_client::{AdminAddress, AdminClientError, exit_code, runtime};
 use super::table;
-use crate::http::admin::status::{QueueStatus, SourceStatus, StatusReport};
-use crate::spill::SpillStatus;
 
 /// The maximum number of rows in each table.
 const MAX_ROWS: usize = 8;

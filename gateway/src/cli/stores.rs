@@ -3,9 +3,10 @@
 use std::io::Write;
 use std::path::Path;
 
+use hookgate_service::stores::{self, StorePair};
+
 use super::ConfigFile;
 use super::admin_client::{self, AdminClientError, running_config};
-use crate::service::stores::{self, StorePair};
 
 pub(super) const HELP: &str = "\
 If you have a backup, use `hookgate restore` instead. This command deletes no events.

@@ -9,14 +9,14 @@ use hookgate_consumer::hosted::{AdminEndpoint, WorkerPlan};
 use hookgate_consumer::worker::ParkingSettings;
 use hookgate_history::HistorySettings;
 use hookgate_net::proxy::Proxy;
+use hookgate_service::stores::StorePair;
+use hookgate_settings::aws_environment::AwsEnvironment;
+use hookgate_settings::{LoadedConfig, Problem, Problems};
 
 use super::admin_client::{self, running_config, running_history};
 use super::api::objects::{DESTINATIONS, ObjectCommand};
 use super::api::{self, ApiCommand as _, ApiOptions};
 use super::{CONFIG, FAILED, OK};
-use crate::config::aws_environment::AwsEnvironment;
-use crate::config::{self, LoadedConfig, Problem, Problems};
-use crate::service::stores::StorePair;
 
 /// The configuration argument of the worker's commands.
 #[derive(Debug, Args)]
@@ -114,8 +114,8 @@ impl WorkerConfig {
     /// Builds the destinations. One whose secrets are unusable reports that when it is used.
     fn plan(&self) -> Result<WorkerPlan, CommandError> {
         let mut fetched = AwsEnvironment::text_of(&self.config);
-        let loaded =
-            config::load(&self.config, &fetched).map_err(|problems| rejected(&problems))?;
+        let loaded = hookgate_settings::load(&self.config, &fetched)
+            .map_err(|problems| rejected(&problems))?;
         fetched.fetch_secrets(&loaded.settings, &loaded.settings.worker.secrets);
         let (plan, found) = loaded.settings.worker.sections.plan(&fetched);
         plan.ok_or_else(|| located(&loaded, found))

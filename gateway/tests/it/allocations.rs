@@ -5,14 +5,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hookgate::backend::MemoryPair;
-use hookgate::outcome::Outcome;
-use hookgate::pipeline::{Gateway, Timing};
-use hookgate::telemetry::Telemetry;
-use hookgate::tenants::{InFlightPolicy, Source};
+use hookgate_backend::MemoryPair;
+use hookgate_ingest::outcome::Outcome;
+use hookgate_ingest::pipeline::{Gateway, Timing};
+use hookgate_ingest::tenants::{InFlightPolicy, Source};
 use hookgate_message::{Message, Received};
 use hookgate_plugin_host::{Sandbox, SandboxLimits};
 use hookgate_process::clock::{SharedClock, SystemClock};
+use hookgate_telemetry::Telemetry;
 use tokio::time::Instant;
 
 use crate::chaos::world;

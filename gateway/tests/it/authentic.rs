@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use data_encoding::BASE64URL_NOPAD;
-use hookgate::delivery::{Delivery, Verdict};
-use hookgate::plugin_tools::vectors::{self, Expectation, VectorKind};
+use hookgate_backend::delivery::{Delivery, Verdict};
 use hookgate_plugin_host::crypto::{KeyForm, PublicKey};
 use hookgate_plugin_host::{CallResult, Plugin as _, SourceSetup, WasmPlugin, sample};
+use hookgate_plugin_tools::vectors::{self, Expectation, VectorKind};
 use http::{HeaderName, HeaderValue};
 use jsonwebtoken::{Algorithm, EncodingKey, crypto};
 use rcgen::{KeyPair, PKCS_ECDSA_P256_SHA256};

@@ -23,11 +23,11 @@ mod store;
 
 use std::time::Duration;
 
-use hookgate::delivery::{EventKey, Message, Response};
-use hookgate::queue::{EventQueue, SendResult};
-use hookgate::store::claims::parse_event;
-use hookgate::store::search::{ScanClaims, scan_for};
-use hookgate::store::{
+use hookgate_backend::delivery::{EventKey, Message, Response};
+use hookgate_backend::queue::{EventQueue, SendResult};
+use hookgate_backend::store::claims::parse_event;
+use hookgate_backend::store::search::{ScanClaims, scan_for};
+use hookgate_backend::store::{
     Claim, ClaimRequest, ClaimResult, ClaimState, ClaimStore, ClaimToken, ContentDigests, Grant,
     RECORD_VERSION, ReopenRequest, Settlement,
 };

@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use hookgate::delivery::{Delivery, Event, EventPart, Verdict};
+use hookgate_backend::delivery::{Delivery, Event, EventPart, Verdict};
 use hookgate_plugin_host::crypto::Key;
 use hookgate_plugin_host::{Plugin as _, SourceSetup, sample};
 use http::HeaderValue;

@@ -15,7 +15,7 @@ mod schemes;
 use std::sync::Arc;
 
 use data_encoding::{BASE64, HEXLOWER};
-use hookgate::delivery::{Delivery, Event, RejectKind, Verdict};
+use hookgate_backend::delivery::{Delivery, Event, RejectKind, Verdict};
 use hookgate_plugin_host::crypto::{Key, KeyForm};
 use hookgate_plugin_host::{Plugin, PluginFault, SignedBody, SourceSetup};
 use http::{HeaderMap, HeaderName, HeaderValue, Method};
@@ -88,7 +88,7 @@ fn refused(name: &str, headers: &[(&str, &str)], body: impl AsRef<[u8]>) {
 }
 
 /// Returns the response to a handshake. Panics if the verdict is not a handshake response.
-fn answer(verdict: Verdict) -> hookgate::delivery::Response {
+fn answer(verdict: Verdict) -> hookgate_backend::delivery::Response {
     match verdict {
         Verdict::Respond(response) => response,
         other => panic!("no handshake: {other:?}"),

@@ -12,8 +12,8 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hookgate::queue::{EventQueue as _, QueueError, SendResult};
-use hookgate::store::{
+use hookgate_backend::queue::{EventQueue as _, QueueError, SendResult};
+use hookgate_backend::store::{
     Claim, ClaimRequest, ClaimResult, ClaimState, ClaimStore as _, ClaimToken, Grant,
     IMPOSSIBLE_LEASE, Release,
 };

@@ -6,14 +6,14 @@ use std::fmt::Write as _;
 use std::path::PathBuf;
 use std::sync::{Arc, LazyLock};
 
-use hookgate::delivery::{Delivery, Verdict};
-use hookgate::plugin_tools::vectors::{self, Expectation, OptionsFile, Vector};
-use hookgate::providers::registry::Registry;
+use hookgate_backend::delivery::{Delivery, Verdict};
 use hookgate_plugin_host::crypto::{Key, KeyForm, PublicKey};
 use hookgate_plugin_host::grammar::Grammar;
 use hookgate_plugin_host::manifest::{Evidence, OptionSpec, SecretKind};
 use hookgate_plugin_host::sample::{self, SampleError, SampleRequest, SampleValues};
 use hookgate_plugin_host::{Plugin, Sandbox, SandboxLimits, SourceSetup, TrialResult, WasmPlugin};
+use hookgate_plugin_tools::vectors::{self, Expectation, OptionsFile, Vector};
+use hookgate_providers::registry::Registry;
 use http::{HeaderName, HeaderValue};
 
 use crate::plugins::{built, workspace};
@@ -73,7 +73,7 @@ fn the_binary_holds_every_provider_of_the_tree_and_knows_its_manifest_uncompiled
     let plugins = plugins.filter(|entry| entry.path().join("manifest.json").is_file());
     let mut of_tree = names();
     of_tree.extend(plugins.map(|entry| entry.file_name().into_string().unwrap()));
-    let inside = hookgate::providers::shipped::all().map(|shipped| shipped.name().to_owned());
+    let inside = hookgate_providers::shipped::all().map(|shipped| shipped.name().to_owned());
     assert_eq!(inside.collect::<BTreeSet<_>>(), of_tree);
     let listed = Registry::default().manifests();
     assert!(listed.iter().map(|manifest| &manifest.name).eq(&of_tree));

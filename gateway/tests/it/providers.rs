@@ -6,7 +6,7 @@
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
-use hookgate::delivery::{Delivery, Event};
+use hookgate_backend::delivery::{Delivery, Event};
 use hookgate_plugin_host::crypto::Key;
 use hookgate_plugin_host::sample::{self, SampleError, SampleValues};
 use hookgate_plugin_host::{Plugin, Sandbox, SandboxLimits, SourceSetup, WasmPlugin};
@@ -183,7 +183,10 @@ fn twilios_url_may_be_signed_with_or_without_its_port() {
         accepted(verdict(&plugin, delivery(signed), &signed_for(configured)));
     }
     let other = verdict(&plugin, delivery("https://h.example/b"), &signed_for(with));
-    assert!(matches!(other, hookgate::delivery::Verdict::Reject(_)));
+    assert!(matches!(
+        other,
+        hookgate_backend::delivery::Verdict::Reject(_)
+    ));
 }
 
 /// Generates an element that may accompany a valid signature in a header: a wrong signature, another scheme version, or

@@ -14,9 +14,9 @@ mod start;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hookgate::store::redis::{RedisSettings, RedisStore, RedisTimeouts};
 use hookgate_backends::redis::Redis;
 use hookgate_process::clock::skew::ClockSkew;
+use hookgate_redis::{RedisSettings, RedisStore, RedisTimeouts};
 
 /// A short call timeout, so that tests with an unresponsive server finish quickly.
 const CALL: Duration = Duration::from_millis(300);

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use hookgate::delivery::Verdict;
+use hookgate_backend::delivery::Verdict;
 use hookgate_plugin_host::crypto::{Key, KeyForm, PublicKey};
 use hookgate_plugin_host::manifest::SecretKind;
 use hookgate_plugin_host::sample::{self, SampleError, SampleValues};
@@ -209,7 +209,7 @@ fn a_handshake_can_be_sent_as_well() {
     draft.body = Some(body.as_slice().into());
     let setup = Arc::new(setup(&plugin, &[]));
     let request = sample::sign(&plugin, &setup, &draft).unwrap();
-    let delivery = hookgate::delivery::Delivery {
+    let delivery = hookgate_backend::delivery::Delivery {
         id: uuid::Uuid::nil(),
         received_at: NOW_MS,
         method: request.method,

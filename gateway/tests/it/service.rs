@@ -1,6 +1,6 @@
 //! Tests the gateway service as a library, without the command line.
 
-use hookgate::service::{self, CheckScope};
+use hookgate_service::CheckScope;
 
 #[test]
 fn a_check_tries_the_store_only_where_it_is_live() {
@@ -9,7 +9,7 @@ fn a_check_tries_the_store_only_where_it_is_live() {
     let text = "admin.listen = \"127.0.0.1:0\"\nplugins.directory = \".\"\nstore.path = \"hookgate.toml\"\n";
     std::fs::write(&file, text).unwrap();
     for (reach, names_store) in [(CheckScope::Offline, false), (CheckScope::Live, true)] {
-        let problems = service::check(&file, reach).to_string();
+        let problems = hookgate_service::check(&file, reach).to_string();
         assert!(problems.contains("there are no sources"), "{problems}");
         assert_eq!(problems.contains("store.path"), names_store, "{problems}");
     }

@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
-use hookgate::providers::registry::Registry;
 use hookgate_plugin_host::crypto::Key;
 use hookgate_plugin_host::manifest::SecretKind;
 use hookgate_plugin_host::sample::{self, SampleError, SampleValues};
 use hookgate_plugin_host::{
     Plugin as _, PluginFault, Sandbox, SandboxLimits, SourceSetup, WasmPlugin,
 };
+use hookgate_providers::registry::Registry;
 use rayon::iter::{IntoParallelIterator as _, ParallelIterator as _};
 
 use crate::plugins::{built, workspace};

@@ -3,7 +3,7 @@
 #[path = "../../../crates/template/tests/tables/check.rs"]
 mod tables;
 
-use hookgate::providers::transforms::loader;
+use hookgate_providers::transforms::loader;
 use hookgate_template::program::{Program, TransformSource};
 use hookgate_template::{Format, InputEvent};
 

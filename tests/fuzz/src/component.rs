@@ -6,7 +6,7 @@
 
 use std::sync::{Arc, LazyLock};
 
-use hookgate::delivery::Delivery;
+use hookgate_backend::delivery::Delivery;
 use hookgate_plugin_host::{Plugin, Sandbox, SandboxLimits, SourceSetup};
 
 use crate::component;

@@ -9,11 +9,11 @@ use std::io;
 use std::path::Path;
 use std::sync::{Arc, LazyLock};
 
-use hookgate::config::secret::Environment;
-use hookgate::config::sources::PluginCatalog;
-use hookgate::config::{self, Problems};
-use hookgate::telemetry::Telemetry;
 use hookgate_plugin_host::{Plugin, Sandbox, SandboxLimits, WasmPlugin};
+use hookgate_settings::Problems;
+use hookgate_settings::secret::Environment;
+use hookgate_settings::sources::PluginCatalog;
+use hookgate_telemetry::Telemetry;
 
 use crate::component;
 
@@ -71,7 +71,7 @@ fn look(problems: &Problems) {
 
 fn read(text: &[u8]) {
     let around = Around(text);
-    let loaded = match config::load(Path::new(FILE), &around) {
+    let loaded = match hookgate_settings::load(Path::new(FILE), &around) {
         Ok(loaded) => loaded,
         Err(problems) => {
             assert!(problems.has_errors());

@@ -8,11 +8,11 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hookgate::delivery::{
+use hookgate_backend::delivery::{
     Delivery, Event, Ordering, RejectKind, Rejection, Response, Verdict, Verification,
 };
-use hookgate::http::{self, ConnectionLimits, Ingress};
-use hookgate::tenants::SameIdPolicy;
+use hookgate_ingest::tenants::SameIdPolicy;
+use hookgate_listeners::{ConnectionLimits, Ingress};
 use hookgate_plugin_host::{CallResult, Manifest, Plugin, PluginFault, SourceSetup};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -83,7 +83,7 @@ async fn start() -> SocketAddr {
     let telemetry = Arc::clone(&gateway.telemetry);
     let ingress = Arc::new(Ingress::new(gateway, limits()));
     let forever = std::future::pending();
-    tokio::spawn(http::serve(
+    tokio::spawn(hookgate_listeners::serve(
         listener,
         None,
         ingress,

@@ -13,16 +13,16 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-use hookgate::backend::MemoryPair;
-use hookgate::delivery::{Name, Ordering};
-use hookgate::pipeline::{Gateway, Timing};
-use hookgate::telemetry::Telemetry;
-use hookgate::tenants::{
+use hookgate_backend::MemoryPair;
+use hookgate_backend::delivery::{Name, Ordering};
+use hookgate_ingest::pipeline::{Gateway, Timing};
+use hookgate_ingest::tenants::{
     ClaimOutage, IdentityRules, InFlightPolicy, NoEventId, ReadySource, RejectionRate,
     RepeatPolicy, SameIdPolicy, Source, SourcePolicy, Tenants,
 };
 use hookgate_plugin_host::Plugin;
 use hookgate_process::clock::{SharedClock, SystemClock};
+use hookgate_telemetry::Telemetry;
 
 const WORLD: &str = include_str!("../../guests/world.wat");
 
@@ -67,7 +67,7 @@ pub fn policy(ordering: Ordering, same_id: SameIdPolicy) -> SourcePolicy {
         redelivery_after: None,
         max_body: None,
         spills: false,
-        history: hookgate::tenants::SourceHistory::default(),
+        history: hookgate_ingest::tenants::SourceHistory::default(),
     }
 }
 
@@ -91,7 +91,7 @@ pub fn gateway(plugin: Arc<dyn Plugin>, policy: SourcePolicy) -> Arc<Gateway<Mem
         tenant,
         name,
         state: Ok(ReadySource {
-            senders: hookgate::tenants::SenderRules::default(),
+            senders: hookgate_ingest::tenants::SenderRules::default(),
             plugin,
             setup: Arc::default(),
             signature_headers: "x-signature".parse().into_iter().collect(),

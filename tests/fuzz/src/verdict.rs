@@ -9,11 +9,11 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, LazyLock};
 
 use arbitrary::{Arbitrary, Unstructured};
-use hookgate::backend::{Backend, MemoryPair};
-use hookgate::delivery::{Delivery, Ordering, Verdict};
-use hookgate::outcome::Outcome;
-use hookgate::pipeline::Gateway;
-use hookgate::tenants::SameIdPolicy;
+use hookgate_backend::delivery::{Delivery, Ordering, Verdict};
+use hookgate_backend::{Backend, MemoryPair};
+use hookgate_ingest::outcome::Outcome;
+use hookgate_ingest::pipeline::Gateway;
+use hookgate_ingest::tenants::SameIdPolicy;
 use hookgate_message::{MAX_BROKER_ID, MAX_MESSAGE};
 use hookgate_plugin_host::{
     CallResult, Manifest, Plugin, PluginFault, Sandbox, SandboxLimits, SourceSetup, WasmPlugin,

@@ -5,18 +5,18 @@ use std::path::Path;
 use std::time::Duration;
 
 use hookgate_control::WARNINGS_HEADER;
+use hookgate_listeners::client::{Endpoint, ListenerKind, send_to};
 use hookgate_message::escape;
 use hookgate_net::address::connectable;
 use hookgate_process::admin::AdminToken;
+use hookgate_settings::api::read_token;
+use hookgate_settings::secret::{Environment, ProcessEnvironment, SecretRef};
+use hookgate_settings::tls::TlsListener;
 use http::{HeaderName, HeaderValue, Method, Request, header};
 use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 
 use crate::cli::admin_client::{AdminClientError, running_config, runtime};
-use crate::config::api::read_token;
-use crate::config::secret::{Environment, ProcessEnvironment, SecretRef};
-use crate::config::tls::TlsListener;
-use crate::http::client::{Endpoint, ListenerKind, send_to};
 
 const URL_VARIABLE: &str = "HOOKGATE_API_URL";
 const TOKEN_VARIABLE: &str = "HOOKGATE_API_TOKEN";

@@ -7,10 +7,10 @@ use std::path::{Path, PathBuf};
 use hookgate_config::problem::{io_reason, nearest};
 use hookgate_message::escape;
 use hookgate_plugin_host::file::json_text;
+use hookgate_settings::secret::{ProcessEnvironment, SecretRef};
 use serde_json::{Map, Value};
 
 use crate::cli::admin_client::AdminClientError;
-use crate::config::secret::{ProcessEnvironment, SecretRef};
 
 /// The API's limit for a body.
 const MAX_FILE: u64 = 64 << 10;

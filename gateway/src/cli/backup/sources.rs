@@ -4,23 +4,23 @@ use std::fs;
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
+use hookgate_backup::BackupError;
+use hookgate_backup::receive::receive;
+use hookgate_backup::stopped::{self, StoppedStore, StoreLock};
+use hookgate_backup::store::BackupStore;
 use hookgate_consumer::hosted::parking_file::ADMIN_FILE;
 use hookgate_consumer::worker::ParkingSettings;
-use hookgate_message::escape;
-use http::{StatusCode, header};
-
-use crate::backup::BackupError;
-use crate::backup::receive::receive;
-use crate::backup::stopped::{self, StoppedStore, StoreLock};
-use crate::backup::store::BackupStore;
-use crate::cli::admin_client::{AdminAddress, AdminClient, AdminClientError, runtime};
-use crate::config::Settings;
-use crate::http::admin::backup::{
+use hookgate_listeners::admin::backup::{
     EARLIER_MEDIA_TYPE, INCLUDED_HEADER, MEDIA_TYPE, OMITTED_HEADER, PATH,
 };
-use crate::http::client::download::Download;
-use crate::recovery::store::LocalStore;
-use crate::service::stores::StorePair;
+use hookgate_listeners::client::download::Download;
+use hookgate_message::escape;
+use hookgate_recovery::store::LocalStore;
+use hookgate_service::stores::StorePair;
+use hookgate_settings::Settings;
+use http::{StatusCode, header};
+
+use crate::cli::admin_client::{AdminAddress, AdminClient, AdminClientError, runtime};
 
 /// The maximum number of bytes of an error response that are printed.
 const MAX_REASON: u64 = 1024;

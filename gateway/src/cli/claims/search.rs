@@ -6,16 +6,15 @@ use std::cell::OnceCell;
 use std::io::Write;
 use std::time::{Duration, Instant};
 
+use hookgate_backend::delivery::{EventKey, Identity};
+use hookgate_backend::store::StoreError;
+use hookgate_backend::store::claims::parse_event;
+use hookgate_backend::store::search::{SearchMatches, scan_for};
+use hookgate_ingest::tenants::SameIdPolicy;
 use hookgate_plugin_host::{Manifest, Sandbox};
-
-use crate::config::Settings;
-use crate::delivery::{EventKey, Identity};
-use crate::providers::registry::{Loader, Registry};
-use crate::service::backends::AnyStore;
-use crate::store::StoreError;
-use crate::store::claims::parse_event;
-use crate::store::search::{SearchMatches, scan_for};
-use crate::tenants::SameIdPolicy;
+use hookgate_providers::registry::{Loader, Registry};
+use hookgate_service::backends::AnyStore;
+use hookgate_settings::Settings;
 
 /// The time before a scan first reports its progress, and between reports.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);

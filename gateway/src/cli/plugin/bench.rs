@@ -5,15 +5,15 @@ use std::io::{self, Write};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use hookgate_backend::delivery::Delivery;
 use hookgate_plugin_host::crypto::{Hash, Key, KeyForm, Mac, MessagePart, sign, verify_mac};
 use hookgate_plugin_host::manifest::SecretKind;
 use hookgate_plugin_host::sample::{self, SampleValues};
 use hookgate_plugin_host::{Manifest, Plugin, SourceSetup, WasmPlugin};
+use hookgate_plugin_tools::vectors::{self, Expectation, OptionsFile, Vector};
 
 use super::load::PluginFile;
 use super::{BasePluginArgs, CommandOutcome, PluginCommandError, RuntimeLimits};
-use crate::delivery::Delivery;
-use crate::plugin_tools::vectors::{self, Expectation, OptionsFile, Vector};
 
 /// Number of calls per batch. Each of the `ROUNDS` rounds runs a sandboxed batch and then a native batch.
 const CALLS: usize = 200;

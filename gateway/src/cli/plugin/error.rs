@@ -5,12 +5,12 @@ use std::path::PathBuf;
 
 use hookgate_plugin_build::BuildError;
 use hookgate_plugin_host::SandboxError;
+use hookgate_plugin_tools::discover::CapturedError;
+use hookgate_plugin_tools::scaffold::ScaffoldError;
+use hookgate_plugin_tools::vectors::VectorsError;
+use hookgate_providers::registry::{LoadError, PresetError};
 
 use super::super::source::SourceError;
-use crate::plugin_tools::discover::CapturedError;
-use crate::plugin_tools::scaffold::ScaffoldError;
-use crate::plugin_tools::vectors::VectorsError;
-use crate::providers::registry::{LoadError, PresetError};
 
 /// An error from a `plugin` command. Messages name the operation and its target, and may end with a hint.
 #[derive(Debug, thiserror::Error)]

@@ -5,10 +5,10 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use hookgate_plugin_host::file;
+use hookgate_providers::shipped::{self, ShippedProvider};
 
 use super::error::ExportError;
 use super::{CommandOutcome, PluginCommandError};
-use crate::providers::shipped::{self, ShippedProvider};
 
 /// The arguments of `plugin export`.
 #[derive(Debug, clap::Args)]

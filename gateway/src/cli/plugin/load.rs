@@ -3,11 +3,11 @@
 use std::path::{Path, PathBuf};
 
 use hookgate_plugin_host::{Sandbox, SandboxLimits, WasmPlugin};
+use hookgate_providers::registry;
+use hookgate_providers::shipped;
 
 use super::error::PluginCommandError;
 use super::{BasePluginArgs, RuntimeLimits};
-use crate::providers::registry::{self};
-use crate::providers::shipped;
 
 pub(super) fn read(file: &Path) -> Result<Vec<u8>, PluginCommandError> {
     std::fs::read(file).map_err(|source| PluginCommandError::Unreadable {

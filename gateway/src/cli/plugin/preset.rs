@@ -6,16 +6,16 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use hookgate_backend::delivery::{Name, Verdict};
 use hookgate_plugin_host::Plugin as _;
+use hookgate_plugin_tools::discover::{self, CapturedRequest, Proof};
+use hookgate_plugin_tools::scaffold::ScaffoldError;
+use hookgate_plugin_tools::vectors::{self, Expectation, OptionsFile, Vector, VectorKind};
+use hookgate_settings::secret::{ProcessEnvironment, SecretRef};
 use http::{HeaderMap, HeaderName, HeaderValue, Method};
 
 use super::error::PresetCommandError;
 use super::{BasePluginArgs, CommandOutcome, PluginCommandError, PluginFile, RuntimeLimits};
-use crate::config::secret::{ProcessEnvironment, SecretRef};
-use crate::delivery::{Name, Verdict};
-use crate::plugin_tools::discover::{self, CapturedRequest, Proof};
-use crate::plugin_tools::scaffold::ScaffoldError;
-use crate::plugin_tools::vectors::{self, Expectation, OptionsFile, Vector, VectorKind};
 
 /// The arguments of `plugin new --preset`.
 pub(super) struct PresetRequest {

@@ -3,14 +3,14 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use hookgate_backend::delivery::Delivery;
+use hookgate_listeners::route;
 use hookgate_plugin_host::{CallResult, Manifest, Plugin, PluginFault, SourceSetup, WasmPlugin};
+use hookgate_plugin_tools::vectors::{ConfiguredSource, Vector};
+use hookgate_settings::LoadedConfig;
 use tokio::runtime::Runtime;
 
 use crate::cli::source::{ConfiguredSources, SourceError};
-use crate::config::{self, LoadedConfig};
-use crate::delivery::Delivery;
-use crate::http::route;
-use crate::plugin_tools::vectors::{ConfiguredSource, Vector};
 
 /// Maximum number of remote keys fetched for one delivery.
 const MOST_FETCHES: usize = 3;
@@ -29,7 +29,7 @@ pub(super) fn configure(
     if own.peek().is_none() {
         return Ok(());
     }
-    let loaded = config::open(config).map_err(SourceError::Config)?;
+    let loaded = hookgate_settings::open(config).map_err(SourceError::Config)?;
     let sources = ConfiguredSources::of(&loaded)?;
     for recorded in own {
         let name = route(&recorded.target).map_or("", |(name, _)| name);
@@ -50,7 +50,7 @@ fn secrets(
     sources: &ConfiguredSources<'_>,
     name: &str,
     of: &Manifest,
-) -> Vec<config::secret::SecretValue> {
+) -> Vec<hookgate_settings::secret::SecretValue> {
     let mut all = loaded.settings.sources.iter();
     let source = all.find(|it| format!("{}/{}", it.tenant, it.name) == name);
     let places = source.zip(of.secrets.first());

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use hookgate_message::escape;
 use hookgate_plugin_host::file;
+use hookgate_providers::transforms;
 use hookgate_template::InputEvent;
 use hookgate_template::program::{Item, TransformSource};
 use serde::Deserialize;
@@ -14,7 +15,6 @@ use serde_json::value::RawValue;
 use serde_json::{Map, Value};
 
 use super::{CommandOutcome, PluginCommandError};
-use crate::providers::transforms;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]

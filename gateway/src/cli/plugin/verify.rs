@@ -3,10 +3,10 @@
 use std::io::{self, Write};
 
 use hookgate_plugin_host::{Plugin, WasmPlugin};
+use hookgate_plugin_tools::vectors::{self, OptionsFile, VectorReport};
 
 use super::error::PluginCommandError;
 use super::{CommandOutcome, recorded};
-use crate::plugin_tools::vectors::{self, OptionsFile, VectorReport};
 
 /// A plugin and the test vectors to run through it.
 pub(super) struct VectorTest<'a> {

@@ -3,17 +3,17 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use hookgate_backend::MemoryPair;
+use hookgate_backend::delivery::{Delivery, Message};
+use hookgate_ingest::pipeline::{Gateway, Timing};
+use hookgate_listeners::route;
+use hookgate_plugin_tools::vectors::{self, Vector};
 use hookgate_process::clock::{SharedClock, SystemClock};
+use hookgate_settings::LoadedConfig;
 
 use super::failed;
-use crate::backend::MemoryPair;
 use crate::cli::admin_client::{AdminClientError, runtime};
 use crate::cli::source::ConfiguredSources;
-use crate::config::LoadedConfig;
-use crate::delivery::{Delivery, Message};
-use crate::http::route;
-use crate::pipeline::{Gateway, Timing};
-use crate::plugin_tools::vectors::{self, Vector};
 
 /// Returns the source and the request, if the vectors are exactly one recording.
 fn only_delivery(mut all: Vec<Vector>, now: u64) -> Option<(String, Delivery)> {

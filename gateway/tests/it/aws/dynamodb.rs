@@ -5,10 +5,12 @@ use std::net::SocketAddr;
 use aws_sdk_dynamodb::types::{
     AttributeDefinition, BillingMode, KeySchemaElement, KeyType, ScalarAttributeType,
 };
-use hookgate::inspect::{Finding, Inspect as _};
-use hookgate::store::dynamodb::DynamoStore;
-use hookgate::store::search::scan_for;
-use hookgate::store::{ClaimResult, ClaimStore as _, ClaimToken, Release, Settlement, StoreError};
+use hookgate_aws_backend::dynamodb::DynamoStore;
+use hookgate_backend::inspect::{Finding, Inspect as _};
+use hookgate_backend::store::search::scan_for;
+use hookgate_backend::store::{
+    ClaimResult, ClaimStore as _, ClaimToken, Release, Settlement, StoreError,
+};
 use hookgate_backends::proxy::{Fault, FaultProxy, Plan, Protocol};
 
 use super::bench::{Dynamo, dynamodb, shared, store};

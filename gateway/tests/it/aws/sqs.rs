@@ -4,10 +4,10 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use aws_sdk_sqs::types::QueueAttributeName;
-use hookgate::delivery::Message;
-use hookgate::inspect::{Finding, Inspect as _, Inspection, Retention};
-use hookgate::queue::sqs::SqsQueue;
-use hookgate::queue::{EventQueue as _, QueueError, SendResult};
+use hookgate_aws_backend::sqs::SqsQueue;
+use hookgate_backend::delivery::Message;
+use hookgate_backend::inspect::{Finding, Inspect as _, Inspection, Retention};
+use hookgate_backend::queue::{EventQueue as _, QueueError, SendResult};
 use hookgate_backends::proxy::{Fault, FaultProxy, Plan, Protocol};
 use hookgate_process::clock::{Deadline, SharedClock, SystemClock};
 

@@ -6,10 +6,10 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use hookgate::delivery::Delivery;
-use hookgate::outcome::Outcome;
-use hookgate::queue::StoredMessage;
-use hookgate::tenants::Source;
+use hookgate_backend::delivery::Delivery;
+use hookgate_backend::queue::StoredMessage;
+use hookgate_ingest::outcome::Outcome;
+use hookgate_ingest::tenants::Source;
 use http::{HeaderMap, HeaderValue, Method};
 use tokio::time::{Instant, sleep, timeout};
 

@@ -10,14 +10,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use hookgate::backend::{Backend, MemoryPair};
-use hookgate::delivery::Message;
-use hookgate::queue::{Browse, EventQueue, QueueError, SendResult};
-use hookgate::store::memory::MemoryStore;
-use hookgate::store::{
+use hookgate_backend::delivery::Message;
+use hookgate_backend::queue::{Browse, EventQueue, QueueError, SendResult};
+use hookgate_backend::store::memory::MemoryStore;
+use hookgate_backend::store::{
     ClaimRequest, ClaimResult, ClaimStore, ClaimToken, Release, ReopenRequest, Replication,
     Settlement, StoreError,
 };
+use hookgate_backend::{Backend, MemoryPair};
 use hookgate_process::clock::{Deadline, SharedClock};
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -276,7 +276,7 @@ impl ClaimStore for Faulty {
         }
     }
 
-    async fn look(&self, key: &str) -> Result<Option<hookgate::store::Claim>, StoreError> {
+    async fn look(&self, key: &str) -> Result<Option<hookgate_backend::store::Claim>, StoreError> {
         self.store.look(key).await
     }
 }

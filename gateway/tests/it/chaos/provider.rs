@@ -5,8 +5,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hookgate::delivery::Delivery;
-use hookgate::outcome::Outcome;
+use hookgate_backend::delivery::Delivery;
+use hookgate_ingest::outcome::Outcome;
 use http::{HeaderMap, HeaderValue, Method};
 use tokio::time::{Instant, sleep, timeout};
 

@@ -8,17 +8,17 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use hookgate::backend::MemoryPair;
-use hookgate::delivery::{Delivery, Event, Name, Ordering as Order, Verdict, Verification};
-use hookgate::pipeline::{Gateway, Timing};
-use hookgate::queue::StoredMessage;
-use hookgate::telemetry::Telemetry;
-use hookgate::tenants::{
+use hookgate_backend::MemoryPair;
+use hookgate_backend::delivery::{Delivery, Event, Name, Ordering as Order, Verdict, Verification};
+use hookgate_backend::queue::StoredMessage;
+use hookgate_ingest::pipeline::{Gateway, Timing};
+use hookgate_ingest::tenants::{
     ClaimOutage, IdentityRules, InFlightPolicy, NoEventId, ReadySource, RejectionRate,
     RepeatPolicy, SameIdPolicy, Source, SourcePolicy,
 };
 use hookgate_plugin_host::{CallResult, Manifest, Plugin, PluginFault, SourceSetup};
 use hookgate_process::clock::{Clock, SharedClock};
+use hookgate_telemetry::Telemetry;
 use tokio::time::{Instant, sleep};
 
 use super::faulty::{Course, Fate, Faulty, Life};
@@ -331,7 +331,7 @@ pub fn source(telemetry: &Telemetry, name: &str, in_flight: InFlightPolicy) -> A
         tenant,
         name,
         state: Ok(ReadySource {
-            senders: hookgate::tenants::SenderRules::default(),
+            senders: hookgate_ingest::tenants::SenderRules::default(),
             plugin: Arc::new(ByHeaders(manifest)),
             setup: Arc::default(),
             signature_headers: Vec::new(),
@@ -359,7 +359,7 @@ pub fn source(telemetry: &Telemetry, name: &str, in_flight: InFlightPolicy) -> A
             redelivery_after: None,
             max_body: None,
             spills: false,
-            history: hookgate::tenants::SourceHistory::default(),
+            history: hookgate_ingest::tenants::SourceHistory::default(),
         },
     })
 }

@@ -4,16 +4,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hookgate::backend::MemoryPair;
-use hookgate::delivery::Message;
-use hookgate::embedded::Embedded;
-use hookgate::queue::Browse;
-use hookgate::queue::memory::MemoryQueue;
-use hookgate::store::memory::MemoryStore;
+use hookgate_backend::MemoryPair;
+use hookgate_backend::delivery::Message;
+use hookgate_backend::queue::Browse;
+use hookgate_backend::queue::memory::MemoryQueue;
+use hookgate_backend::store::memory::MemoryStore;
+use hookgate_embedded::Embedded;
 use hookgate_process::clock::{Clock as _, ManualClock, SharedClock};
 
 use super::{QueueBench, StoreBench, Time, WINDOW};
-
 pub use crate::aws::bench::{both as aws, dynamodb, sqs};
 
 pub async fn redis() -> impl StoreBench {

@@ -3,9 +3,11 @@
 //!
 //! The single-transaction cases also make separate calls, because a database may have been used in either way before.
 
-use hookgate::backend::{AcceptRequest, AcceptResult, AtomicAccept};
-use hookgate::queue::{EventQueue as _, SendResult};
-use hookgate::store::{Claim, ClaimResult, ClaimState, ClaimStore as _, ClaimToken, Release};
+use hookgate_backend::queue::{EventQueue as _, SendResult};
+use hookgate_backend::store::{
+    Claim, ClaimResult, ClaimState, ClaimStore as _, ClaimToken, Release,
+};
+use hookgate_backend::{AcceptRequest, AcceptResult, AtomicAccept};
 
 use super::{LEASE, QueueBench, StoreBench, accepted, answer_of, fresh, message, open, request};
 
@@ -70,8 +72,8 @@ trait FusedBench: StoreBench + QueueBench {
     }
 }
 
-impl FusedBench for super::bench::Bench<hookgate::embedded::Embedded> {
-    type Atomic = hookgate::embedded::Embedded;
+impl FusedBench for super::bench::Bench<hookgate_embedded::Embedded> {
+    type Atomic = hookgate_embedded::Embedded;
 
     fn atomic(&self) -> &Self::Atomic {
         &self.backend

@@ -6,14 +6,14 @@
 
 use std::time::Duration;
 
-use hookgate::queue::{QueueError, SendResult};
+use hookgate_backend::queue::{QueueError, SendResult};
 
 use super::{LEASE, QueueBench, fresh, message};
 
 const SHORT: Duration = Duration::from_millis(1);
 
 async fn send(bench: &impl QueueBench, id: &str, group: &str, body: &str) -> SendResult {
-    use hookgate::queue::EventQueue as _;
+    use hookgate_backend::queue::EventQueue as _;
     let lease = bench.lease(LEASE);
     let sent = bench.queue().send(&message(id, group, body), &lease).await;
     sent.unwrap()
@@ -100,7 +100,7 @@ async fn equal_ids_of_two_generations_are_two_messages(bench: impl QueueBench) {
 }
 
 async fn an_owner_whose_lease_ended_does_not_send(bench: impl QueueBench) {
-    use hookgate::queue::EventQueue as _;
+    use hookgate_backend::queue::EventQueue as _;
     let id = fresh("ended");
     let lease = bench.lease(LEASE);
     bench.pass(LEASE + SHORT).await;

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use hookgate::store::{
+use hookgate_backend::store::{
     Claim, ClaimRequest, ClaimResult, ClaimState, ClaimStore as _, ClaimToken, ContentDigests,
     Release, ReopenRequest,
 };

@@ -1,7 +1,7 @@
 //! Tests the responses that providers require, and how long providers keep retrying.
 
-use hookgate::delivery::RejectKind;
-use hookgate::outcome::{HttpResponse, Outcome};
+use hookgate_backend::delivery::RejectKind;
+use hookgate_ingest::outcome::{HttpResponse, Outcome};
 use hookgate_plugin_host::Plugin as _;
 
 use crate::presets::{SHIPPED, shipped};
@@ -17,7 +17,7 @@ fn every_provider_is_told_to_come_again_by_a_status_that_it_retries() {
             Outcome::InFlight,
             Outcome::TooSlow,
             Outcome::Overloaded {
-                limit: hookgate::outcome::OverloadLimit::Pressure,
+                limit: hookgate_ingest::outcome::OverloadLimit::Pressure,
                 retry_after: 1,
             },
             Outcome::Unavailable,

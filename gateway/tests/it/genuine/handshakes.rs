@@ -1,7 +1,7 @@
 //! Tests that URL verification requests (handshakes) get the response that each provider requires, and that no event is
 //! mistaken for a handshake.
 
-use hookgate::delivery::{RejectKind, Response, Verdict};
+use hookgate_backend::delivery::{RejectKind, Response, Verdict};
 use http::Method;
 
 use super::{SECRET, answer, base64, delivery, event, hex, refused, verdict, verdict_of, with};

@@ -4,10 +4,10 @@
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use hookgate::delivery::EventKey;
-use hookgate::store::redis::{RedisSettings, RedisStore};
+use hookgate_backend::delivery::EventKey;
 use hookgate_backends::redis::{Redis, RedisCluster};
 use hookgate_process::clock::{SharedClock, SystemClock};
+use hookgate_redis::{RedisSettings, RedisStore};
 
 use super::{server, settings, store};
 use crate::contract::{StoreBench, Time, scanned_ids};

@@ -5,12 +5,11 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use hookgate::store::redis::RedisStore;
-use hookgate::store::{
+use hookgate_backend::store::{
     ClaimRequest, ClaimResult, ClaimState, ClaimStore as _, Release, Settlement,
 };
 use hookgate_backends::proxy::{Fault, FaultProxy, Plan, Protocol};
-
+use hookgate_redis::RedisStore;
 use tokio::task::JoinSet;
 
 use super::bench::shared;

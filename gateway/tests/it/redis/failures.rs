@@ -3,11 +3,11 @@
 
 use std::time::{Duration, Instant};
 
-use hookgate::store::redis::{RedisSettings, RedisStore};
-use hookgate::store::{
+use hookgate_backend::store::{
     ClaimRequest, ClaimResult, ClaimState, ClaimStore as _, Replication, Settlement, StoreError,
 };
 use hookgate_backends::proxy::{Fault, FaultProxy, Plan, Protocol};
+use hookgate_redis::{RedisSettings, RedisStore};
 use rustix::process::Signal;
 
 use super::bench::shared;
@@ -141,7 +141,7 @@ async fn every_call_is_one_trip() {
     for warm in [true, false] {
         let before = proxy.requests();
         store.claim(&mine).await.unwrap();
-        let release = hookgate::store::Release::EndLease;
+        let release = hookgate_backend::store::Release::EndLease;
         store.release(&mine.key, mine.token, release).await.unwrap();
         store.claim(&request(&mine.key)).await.unwrap();
         store.settle(&settlement).await.unwrap();

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use hookgate::store::redis::{RedisSettings, RedisStore};
-use hookgate::store::{ClaimResult, ClaimStore as _, StoreError};
+use hookgate_backend::store::{ClaimResult, ClaimStore as _, StoreError};
 use hookgate_backends::redis::{FREE, Redis, RedisCluster, Sentinel};
+use hookgate_redis::{RedisSettings, RedisStore};
 
 use super::{server, server_key, settings, store};
 use crate::contract::{lasting, request};

@@ -1,9 +1,9 @@
 //! Tests the search by a provider's id with many pages, an unusual key prefix, and a user who may not scan.
 
-use hookgate::store::redis::{Password, RedisSettings};
-use hookgate::store::search::scan_for;
-use hookgate::store::{ClaimStore as _, ClaimToken, Settlement};
+use hookgate_backend::store::search::scan_for;
+use hookgate_backend::store::{ClaimStore as _, ClaimToken, Settlement};
 use hookgate_process::clock::{Clock as _, SystemClock};
+use hookgate_redis::{Password, RedisSettings};
 
 use super::{server, settings, store};
 use crate::contract::{accepted, event};

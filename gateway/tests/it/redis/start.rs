@@ -1,9 +1,9 @@
 //! Tests the checks that the Redis store runs at startup, and the messages that the operator sees.
 
-use hookgate::inspect::{Finding, FindingSeverity, Inspect as _};
-use hookgate::store::redis::{Password, RedisOpenError, RedisSettings, RedisStore};
-use hookgate::store::{ClaimResult, ClaimStore as _};
+use hookgate_backend::inspect::{Finding, FindingSeverity, Inspect as _};
+use hookgate_backend::store::{ClaimResult, ClaimStore as _};
 use hookgate_backends::redis::FREE;
+use hookgate_redis::{Password, RedisOpenError, RedisSettings, RedisStore};
 
 use super::bench::shared;
 use super::{server, server_key, settings, skew, store};
@@ -258,7 +258,7 @@ async fn a_record_can_be_read_by_a_person_and_goes_by_itself() {
     let expires_at: u64 = field("expires_at").parse().unwrap();
     assert_eq!(ends(), (expires_at + 60) * 1000);
     let settled = accepted(field("first_at").parse().unwrap(), mine.token, 0, "hello");
-    let settlement = hookgate::store::Settlement {
+    let settlement = hookgate_backend::store::Settlement {
         key: mine.key.clone(),
         claim: settled.clone(),
     };

@@ -2,10 +2,13 @@
 //!
 //! One thread writes batches and waits for each sync, like the gateway's writer. `TMPDIR` selects the disk.
 
+// The storage module imports its fail points from a crate of this name.
+extern crate self as hookgate_backend;
+
 mod writers;
 
-// The storage module is private to the gateway, so its sources are compiled here.
-#[path = "../../../../gateway/src/embedded"]
+// The storage module is private to its crate, so its sources are compiled here.
+#[path = "../../../../crates/embedded/src"]
 #[allow(dead_code, reason = "only appends are measured")]
 mod embedded {
     pub mod storage;
@@ -20,6 +23,7 @@ mod failpoint {
 
 use std::time::{Duration, Instant};
 
+use embedded::storage;
 use writers::{Message, OpenWriter, SEQUENCE_BYTES, WRITERS};
 
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;

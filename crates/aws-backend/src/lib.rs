@@ -1,0 +1,17 @@
+//! The gateway's backends on AWS: a claim store in DynamoDB and a queue in SQS.
+
+pub mod dynamodb;
+pub mod sqs;
+
+use hookgate_aws::CallFailure;
+use hookgate_backend::inspect::Finding;
+
+/// Creates an error finding, with a hint, for a failed AWS call. `what` names the attempted action and follows
+/// "cannot".
+fn aws_call_failed(what: &str, failure: &CallFailure) -> Finding {
+    let finding = Finding::error(format!("cannot {what}: {failure}")).hint(failure.hint());
+    match failure.passes() {
+        true => finding.passing(),
+        false => finding,
+    }
+}

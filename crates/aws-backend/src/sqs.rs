@@ -1,0 +1,206 @@
+//! Sends messages to an SQS FIFO queue in batches.
+//!
+//! Many batches can be in flight concurrently. This is safe because order is guaranteed only between an acknowledged
+//! event and events that arrive later, and an event is acknowledged only after its batch has completed. Messages that
+//! arrive while a request is in flight are collected into the next batch. If no batch is in flight, a message is sent
+//! without delay.
+//!
+//! Leases are checked when a batch is assembled, and again after its request has been signed. The result of one batch
+//! entry affects only that entry's delivery.
+
+mod batch;
+mod inspect;
+mod record;
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use aws_config::SdkConfig;
+use aws_sdk_sqs::Client;
+use batch::{BatchSender, PendingMessage};
+use hookgate_aws::{AwsHttpClient, AwsSettings, CachingSigner, SkewMonitor};
+use hookgate_backend::delivery::Message;
+use hookgate_backend::queue::{EventQueue, QueueError, SendResult};
+use hookgate_process::clock::Deadline;
+use tokio::sync::{Semaphore, mpsc, oneshot};
+
+/// The maximum number of entries in a batch (SQS API reference, `SendMessageBatch`).
+const MAX_ENTRIES: usize = 10;
+
+/// Returns whether an error means that the queue does not exist. The two SQS protocols use different codes for this.
+fn is_missing(error: &str) -> bool {
+    error.contains("QueueDoesNotExist") || error.contains("NonExistentQueue")
+}
+
+/// The capacity of the channel to the batch sender. When it is full, callers wait in their own tasks.
+const WAITING: usize = 4096;
+
+/// The settings for sending to an SQS queue.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SqsSettings {
+    /// The AWS connection settings.
+    pub aws: AwsSettings,
+    /// The queue's URL.
+    pub url: String,
+    /// The timeout for one SQS call.
+    pub timeout: Duration,
+    /// How long an incomplete batch waits for more messages while other batches are in flight.
+    pub linger: Duration,
+    /// The maximum number of batches in flight.
+    pub batches: usize,
+    /// The maximum size of a batch in bytes, which is also the maximum size of a message.
+    pub max_bytes: usize,
+    /// The queues of chosen tenants.
+    pub separate: Vec<SeparateQueue>,
+}
+
+/// A queue that receives the events of some tenants instead of the shared queue.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SeparateQueue {
+    /// The name in the configuration.
+    pub name: String,
+    /// The queue's URL.
+    pub url: String,
+    /// The URL of its dead-letter queue, if the worker parks those messages.
+    pub dead_letters: Option<String>,
+    /// The tenants' names.
+    pub tenants: Vec<String>,
+}
+
+/// An event queue backed by SQS FIFO.
+pub struct SqsQueue {
+    client: Client,
+    url: String,
+    waiting: mpsc::Sender<PendingMessage>,
+    settings: SqsSettings,
+    /// Batch senders, by URL, for previously configured queues that claim records still refer to.
+    recorded: Mutex<HashMap<String, mpsc::Sender<PendingMessage>>>,
+    /// The queues of `settings.separate`.
+    separate: Vec<SqsQueue>,
+    /// The index in `separate` of each tenant that has such a queue.
+    separate_of: HashMap<String, usize>,
+}
+
+impl SqsQueue {
+    /// Creates the queue client and spawns its batch sender on the current runtime. Makes no network calls.
+    pub fn new(shared: &SdkConfig, settings: &SqsSettings, compared: SkewMonitor) -> Self {
+        let config = aws_sdk_sqs::config::Builder::from(shared)
+            .push_auth_scheme(CachingSigner::default())
+            .http_client(AwsHttpClient::client(
+                settings.timeout,
+                Some(compared),
+                settings.aws.proxy.clone(),
+            ))
+            .build();
+        let mut shared = Self::at(&Client::from_conf(config), settings, &settings.url);
+        for (index, queue) in settings.separate.iter().enumerate() {
+            shared
+                .separate
+                .push(Self::at(&shared.client, settings, &queue.url));
+            shared
+                .separate_of
+                .extend(queue.tenants.iter().map(|tenant| (tenant.clone(), index)));
+        }
+        shared
+    }
+
+    fn at(client: &Client, settings: &SqsSettings, url: &str) -> Self {
+        Self {
+            waiting: sender(client, settings, url),
+            client: client.clone(),
+            url: url.to_owned(),
+            settings: settings.clone(),
+            recorded: Mutex::default(),
+            separate: Vec::new(),
+            separate_of: HashMap::new(),
+        }
+    }
+
+    /// Returns the shared queue and the separate ones.
+    fn all(&self) -> impl Iterator<Item = &Self> {
+        std::iter::once(self).chain(&self.separate)
+    }
+
+    fn recorded(&self, url: &str) -> mpsc::Sender<PendingMessage> {
+        let mut recorded = self.recorded.lock().unwrap_or_else(PoisonError::into_inner);
+        let waiting = recorded
+            .entry(url.to_owned())
+            .or_insert_with(|| sender(&self.client, &self.settings, url));
+        waiting.clone()
+    }
+}
+
+/// Spawns a batch sender for the queue at `url`, and returns the channel that feeds it.
+fn sender(client: &Client, settings: &SqsSettings, url: &str) -> mpsc::Sender<PendingMessage> {
+    let (waiting, batches) = mpsc::channel(WAITING);
+    let sender = BatchSender {
+        client: client.clone(),
+        url: url.to_owned(),
+        timeout: settings.timeout,
+        linger: settings.linger,
+        max_bytes: settings.max_bytes,
+        flights: Arc::new(Semaphore::new(settings.batches)),
+        batches: settings.batches,
+    };
+    tokio::spawn(Arc::new(sender).run(batches));
+    waiting
+}
+
+async fn send(
+    waiting: &mpsc::Sender<PendingMessage>,
+    message: &Message,
+    lease: &Deadline,
+) -> Result<SendResult, QueueError> {
+    let (result, sent) = oneshot::channel();
+    let entry = PendingMessage {
+        entry: record::of(message),
+        lease: lease.clone(),
+        result,
+    };
+    let ended = || QueueError::Ambiguous("the batch sender task has stopped".into());
+    waiting.send(entry).await.map_err(|_| ended())?;
+    sent.await.map_err(|_| ended())?
+}
+
+impl EventQueue for SqsQueue {
+    async fn send(&self, message: &Message, lease: &Deadline) -> Result<SendResult, QueueError> {
+        send(&self.waiting, message, lease).await
+    }
+
+    async fn send_recorded(
+        &self,
+        queue: &str,
+        message: &Message,
+        lease: &Deadline,
+    ) -> Result<SendResult, QueueError> {
+        if let Some(configured) = self.all().find(|configured| configured.url == queue) {
+            return configured.send(message, lease).await;
+        }
+        if !queue.starts_with("http") {
+            return Err(QueueError::Gone(
+                "the claim refers to a queue that is not an SQS queue".into(),
+            ));
+        }
+        match send(&self.recorded(queue), message, lease).await {
+            // Treat a queue that denies access as gone, so that the caller falls back to the current queue. Otherwise
+            // every retry would be rejected and the event would be lost.
+            Err(QueueError::Refused(why)) if is_missing(&why) || why.contains("AccessDenied") => {
+                Err(QueueError::Gone(why))
+            }
+            sent => sent,
+        }
+    }
+
+    fn name(&self) -> &str {
+        &self.url
+    }
+
+    fn name_for(&self, tenant: &str) -> &str {
+        &self
+            .separate_of
+            .get(tenant)
+            .map_or(self, |index| &self.separate[*index])
+            .url
+    }
+}

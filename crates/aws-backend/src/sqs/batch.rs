@@ -1,0 +1,305 @@
+//! Groups pending messages into `SendMessageBatch` requests, and returns each entry's result to its delivery.
+
+use std::error::Error;
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use aws_sdk_sqs::Client;
+use aws_sdk_sqs::config::interceptors::BeforeTransmitInterceptorContextRef;
+use aws_sdk_sqs::config::{ConfigBag, Intercept, RuntimeComponents};
+use aws_sdk_sqs::operation::send_message_batch::SendMessageBatchOutput;
+use aws_sdk_sqs::types::BatchResultErrorEntry;
+use hookgate_aws::{self as aws, CallFailure};
+use hookgate_backend::queue::{QueueError, SendResult};
+use hookgate_process::clock::Deadline;
+use tokio::sync::{Semaphore, mpsc, oneshot};
+use tokio::time::{Instant, timeout, timeout_at};
+
+use super::MAX_ENTRIES;
+use super::record::SendEntry;
+
+const LOG_TARGET: &str = "hookgate::queue::sqs::batch";
+
+/// Error codes with which SQS rejects a whole batch although a single entry may be at fault. After such an error, each
+/// entry is retried once by itself.
+const OF_ONE_ENTRY: [&str; 6] = [
+    "BatchRequestTooLong",
+    "InvalidAttributeValue",
+    "InvalidMessageContents",
+    "InvalidParameterValue",
+    "MissingParameter",
+    "UnsupportedOperation",
+];
+
+/// A message that is waiting to be sent in a batch.
+pub(super) struct PendingMessage {
+    pub(super) entry: SendEntry,
+    pub(super) lease: Deadline,
+    pub(super) result: oneshot::Sender<Result<SendResult, QueueError>>,
+}
+
+pub(super) struct BatchSender {
+    pub(super) client: Client,
+    pub(super) url: String,
+    pub(super) timeout: Duration,
+    pub(super) linger: Duration,
+    pub(super) max_bytes: usize,
+    pub(super) flights: Arc<Semaphore>,
+    /// The total number of permits in `flights`, which is the maximum number of batches in flight.
+    pub(super) batches: usize,
+}
+
+impl BatchSender {
+    /// Sends pending messages in batches until the channel is closed.
+    pub(super) async fn run(self: Arc<Self>, mut waiting: mpsc::Receiver<PendingMessage>) {
+        let mut next = None;
+        loop {
+            // Acquire a permit before assembling the batch, so that messages that arrive during the wait can join it.
+            let Ok(flight) = Arc::clone(&self.flights).acquire_owned().await else {
+                return;
+            };
+            let first = match next.take() {
+                Some(first) => first,
+                None => match waiting.recv().await {
+                    Some(first) => first,
+                    None => return,
+                },
+            };
+            let batch;
+            (batch, next) = self.fill(first, &mut waiting).await;
+            let sender = Arc::clone(&self);
+            tokio::spawn(async move {
+                sender.send(batch).await;
+                drop(flight);
+            });
+        }
+    }
+
+    /// Assembles a batch that starts with `first`. Also returns the message that would have exceeded the size limit, if
+    /// any.
+    async fn fill(
+        &self,
+        first: PendingMessage,
+        waiting: &mut mpsc::Receiver<PendingMessage>,
+    ) -> (Vec<PendingMessage>, Option<PendingMessage>) {
+        let is_alone = self.flights.available_permits() + 1 >= self.batches;
+        let closes = Instant::now() + self.linger;
+        let mut size = first.entry.size;
+        let mut batch = vec![first];
+        while batch.len() < MAX_ENTRIES {
+            let more = match waiting.try_recv() {
+                Ok(more) => Some(more),
+                Err(_) if is_alone => None,
+                Err(_) => timeout_at(closes, waiting.recv()).await.ok().flatten(),
+            };
+            match more {
+                Some(more) if size + more.entry.size <= self.max_bytes => {
+                    size += more.entry.size;
+                    batch.push(more);
+                }
+                rest => return (batch, rest),
+            }
+        }
+        (batch, None)
+    }
+
+    async fn send(&self, batch: Vec<PendingMessage>) {
+        let batch = still_wanted(batch);
+        let Some(refusal) = self.attempt(batch).await else {
+            return;
+        };
+        let is_one = refusal.batch.len() == 1;
+        if is_one || !OF_ONE_ENTRY.contains(&refusal.code.as_str()) {
+            let BatchFailure { batch, text, .. } = refusal;
+            return answer_all(batch, || QueueError::Refused(text.clone()));
+        }
+        tracing::warn!(
+            target: LOG_TARGET,
+            why = refusal.text,
+            "a batch was refused: its messages are sent one by one"
+        );
+        for alone in refusal.batch {
+            let alone = still_wanted(vec![alone]);
+            if let Some(BatchFailure { batch, text, .. }) = self.attempt(alone).await {
+                answer_all(batch, || QueueError::Refused(text.clone()));
+            }
+        }
+    }
+
+    /// Sends one batch request and reports the result to each message's delivery. If SQS rejects the whole request,
+    /// returns the batch to the caller instead.
+    async fn attempt(&self, batch: Vec<PendingMessage>) -> Option<BatchFailure> {
+        let leases = batch.iter().map(|waiting| &waiting.lease);
+        let fence = LeaseFence(leases.min_by_key(|lease| lease.left())?.clone());
+        let entries = batch.iter().enumerate();
+        let entries = entries.filter_map(|(place, waiting)| waiting.entry.request(place));
+        let request = self
+            .client
+            .send_message_batch()
+            .queue_url(&self.url)
+            .set_entries(Some(entries.collect()))
+            .customize()
+            .interceptor(fence);
+        let error = match timeout(self.timeout, request.send()).await {
+            Ok(Ok(output)) => {
+                answer_each(batch, &output);
+                return None;
+            }
+            Ok(Err(error)) => error,
+            Err(_) => {
+                answer_all(batch, || {
+                    QueueError::Ambiguous("timed out waiting for a response".into())
+                });
+                return None;
+            }
+        };
+        match aws::failure(&error) {
+            // An expired lease stopped the whole request. The messages whose leases are still valid can be retried.
+            CallFailure::Refused(_) if batch.iter().any(|waiting| !waiting.lease.is_running()) => {
+                let others = still_wanted(batch);
+                answer_all(others, || {
+                    QueueError::Busy(
+                        "another message's lease expired before the batch could be sent".into(),
+                    )
+                });
+            }
+            CallFailure::Refused(text) => {
+                use aws_sdk_sqs::error::ProvideErrorMetadata as _;
+                let code = error.code().unwrap_or_default();
+                let code = code.rsplit(['#', '.']).next().unwrap_or(code).to_owned();
+                return Some(BatchFailure { batch, code, text });
+            }
+            CallFailure::Busy(text) => answer_all(batch, || QueueError::Busy(text.clone())),
+            CallFailure::Ambiguous(text) => {
+                answer_all(batch, || QueueError::Ambiguous(text.clone()));
+            }
+        }
+        None
+    }
+}
+
+/// A batch that SQS rejected as a whole.
+struct BatchFailure {
+    batch: Vec<PendingMessage>,
+    code: String,
+    text: String,
+}
+
+/// Returns the messages whose delivery is still waiting and whose lease is still valid. Messages with an expired lease
+/// fail with `LeaseEnded`.
+fn still_wanted(batch: Vec<PendingMessage>) -> Vec<PendingMessage> {
+    let (running, ended): (Vec<_>, Vec<_>) = batch
+        .into_iter()
+        .filter(|waiting| !waiting.result.is_closed())
+        .partition(|waiting| waiting.lease.is_running());
+    answer_all(ended, || QueueError::LeaseEnded);
+    running
+}
+
+fn answer_all(batch: Vec<PendingMessage>, error: impl Fn() -> QueueError) {
+    for waiting in batch {
+        let _ = waiting.result.send(Err(error()));
+    }
+}
+
+fn answer_each(batch: Vec<PendingMessage>, output: &SendMessageBatchOutput) {
+    for (place, waiting) in batch.into_iter().enumerate() {
+        let id = place.to_string();
+        let held = output.successful().iter().find(|entry| entry.id() == id);
+        let failed = output.failed().iter().find(|entry| entry.id() == id);
+        let sent = match (held, failed) {
+            (Some(held), _) if waiting.entry.is_understood(held) => Ok(SendResult::Held),
+            (Some(_), _) => {
+                tracing::error!(
+                    target: LOG_TARGET,
+                    "SQS returned an MD5 digest that does not match the message that was sent"
+                );
+                Err(QueueError::Ambiguous(
+                    "the MD5 digest from SQS does not match the message".into(),
+                ))
+            }
+            (None, Some(failed)) => Err(of_entry(failed)),
+            (None, None) => Err(QueueError::Ambiguous(
+                "the SQS response has no result for the message".into(),
+            )),
+        };
+        let _ = waiting.result.send(sent);
+    }
+}
+
+fn of_entry(failed: &BatchResultErrorEntry) -> QueueError {
+    let text = format!(
+        "{}: {}",
+        failed.code(),
+        failed.message().unwrap_or("no message")
+    );
+    // Check for throttling first. SQS marks some throttling errors as the sender's fault, but they must still be
+    // retried.
+    if aws::is_throttle(failed.code()) {
+        QueueError::Busy(text)
+    } else if failed.sender_fault() {
+        QueueError::Refused(text)
+    } else {
+        QueueError::Ambiguous(text)
+    }
+}
+
+/// An SDK interceptor that aborts a signed request before transmission if the lease of one of its messages has expired,
+/// for example while credentials were being fetched.
+#[derive(Clone)]
+struct LeaseFence(Deadline);
+
+impl fmt::Debug for LeaseFence {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Fence")
+    }
+}
+
+impl Intercept for LeaseFence {
+    fn name(&self) -> &'static str {
+        "Fence"
+    }
+
+    fn read_before_transmit(
+        &self,
+        _: &BeforeTransmitInterceptorContextRef<'_>,
+        _: &RuntimeComponents,
+        _: &mut ConfigBag,
+    ) -> Result<(), Box<dyn Error + Send + Sync>> {
+        if self.0.is_running() {
+            Ok(())
+        } else {
+            Err(QueueError::LeaseEnded.into())
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_throttled_entry_is_asked_again_though_sqs_calls_it_the_senders_fault() {
+        let failed = |code: &str, sender_fault| {
+            let entry = BatchResultErrorEntry::builder()
+                .id("0")
+                .code(code)
+                .sender_fault(sender_fault);
+            of_entry(&entry.build().unwrap())
+        };
+        assert!(matches!(
+            failed("RequestThrottled", true),
+            QueueError::Busy(_)
+        ));
+        assert!(matches!(failed("KmsThrottled", true), QueueError::Busy(_)));
+        assert!(matches!(
+            failed("InvalidMessageContents", true),
+            QueueError::Refused(_)
+        ));
+        assert!(matches!(
+            failed("InternalError", false),
+            QueueError::Ambiguous(_)
+        ));
+    }
+}

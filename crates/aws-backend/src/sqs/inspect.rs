@@ -1,0 +1,299 @@
+//! Reads the SQS queue's depth and retention, checks that the queue is suitable for events, and creates queues in
+//! emulators.
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use aws_sdk_sqs::error::{ProvideErrorMetadata, SdkError};
+use aws_sdk_sqs::operation::get_queue_attributes::GetQueueAttributesError;
+use aws_sdk_sqs::types::{QueueAttributeName, SendMessageBatchRequestEntry};
+use aws_smithy_runtime_api::client::orchestrator::HttpResponse;
+use futures_util::future::join_all;
+use hookgate_aws::{self as aws, CallFailure};
+use hookgate_backend::inspect::{Finding, Inspect, Inspection, QueueFacts, Retention};
+use hookgate_backend::queue::{QueueDepth, QueueError};
+use serde::Deserialize;
+
+use super::{SqsQueue, is_missing};
+use crate::aws_call_failed;
+
+type Attributes = HashMap<QueueAttributeName, String>;
+
+/// The part of the `RedrivePolicy` JSON that the gateway needs.
+#[derive(Deserialize)]
+struct Redrive {
+    #[serde(rename = "deadLetterTargetArn")]
+    dead_letters: String,
+}
+
+/// Reports the queues' limits, and every setting that could cause events to be lost, duplicated or delayed. The limits
+/// are the longest retention and the smallest message size of all queues.
+impl Inspect for SqsQueue {
+    async fn inspect(&self) -> Inspection {
+        let (mut all, separate) = tokio::join!(
+            self.inspect_one(),
+            join_all(self.separate.iter().map(Self::inspect_one))
+        );
+        for other in separate {
+            all.findings.extend(other.findings);
+            all.queue = all.queue.zip(other.queue).map(|(one, other)| QueueFacts {
+                retention: Retention {
+                    queue: one.retention.queue.max(other.retention.queue),
+                    dead_letters: one.retention.dead_letters.max(other.retention.dead_letters),
+                },
+                max_message: one.max_message.min(other.max_message),
+            });
+        }
+        all
+    }
+}
+
+impl SqsQueue {
+    async fn inspect_one(&self) -> Inspection {
+        let attributes = match self.attributes(&self.url).await {
+            Ok(attributes) => attributes,
+            Err(error) => return vec![self.unreadable(&error)].into(),
+        };
+        let mut findings = self.shape(&attributes);
+        let mut is_known = true;
+        let dead_letters = match self.dead_letters(&attributes).await {
+            Ok(None) => {
+                let what = format!("the queue {} has no dead-letter queue", self.url);
+                findings.push(Finding::warning(what).hint(
+                    "add a FIFO dead-letter queue; otherwise a message that no consumer can \
+                     process blocks its message group until it expires",
+                ));
+                None
+            }
+            Ok(Some(retention)) => Some(retention),
+            Err(finding) => {
+                findings.push(finding);
+                is_known = false;
+                None
+            }
+        };
+        if !findings.iter().any(Finding::is_error) {
+            findings.extend(self.may_send().await);
+        }
+        if !is_known {
+            return findings.into();
+        }
+        let facts = facts(&attributes, dead_letters);
+        if facts.is_none() {
+            let what = format!(
+                "the queue {} did not report its retention period or maximum message size",
+                self.url
+            );
+            findings.push(Finding::error(what));
+        }
+        Inspection {
+            findings,
+            queue: facts,
+        }
+    }
+
+    /// Returns the depth of each separate queue.
+    pub async fn separate_depths(&self) -> Vec<Result<QueueDepth, QueueError>> {
+        join_all(self.separate.iter().map(Self::depth)).await
+    }
+
+    /// Returns the approximate numbers of visible, in-flight and delayed messages.
+    pub async fn depth(&self) -> Result<QueueDepth, QueueError> {
+        let attributes = self.attributes(&self.url).await;
+        let attributes = attributes.map_err(|error| match aws::failure(&error) {
+            CallFailure::Refused(text) => QueueError::Refused(text),
+            CallFailure::Busy(text) => QueueError::Busy(text),
+            CallFailure::Ambiguous(text) => QueueError::Ambiguous(text),
+        })?;
+        Ok(depth(&attributes))
+    }
+
+    async fn attributes(
+        &self,
+        url: &str,
+    ) -> Result<Attributes, SdkError<GetQueueAttributesError, HttpResponse>> {
+        let read = self
+            .client
+            .get_queue_attributes()
+            .queue_url(url)
+            .attribute_names(QueueAttributeName::All)
+            .send()
+            .await?;
+        Ok(read.attributes.unwrap_or_default())
+    }
+
+    fn unreadable(&self, error: &SdkError<GetQueueAttributesError, HttpResponse>) -> Finding {
+        let url = &self.url;
+        let code = error.code().unwrap_or_default();
+        if is_missing(code) {
+            let region = self.client.config().region();
+            let region = region.map_or_else(|| "the default region".into(), ToString::to_string);
+            return Finding::error(format!("there is no queue {url} in {region}")).hint(
+                "check `queue.sqs.url` and `aws.region`, which must be the queue's region; in an \
+                 emulator, `hookgate dev create-tables` creates the queue",
+            );
+        }
+        aws_call_failed(
+            &format!("read the attributes of the queue {url}"),
+            &aws::failure(error),
+        )
+    }
+
+    fn shape(&self, attributes: &Attributes) -> Vec<Finding> {
+        let url = &self.url;
+        let is = |name, value| attributes.get(&name).is_some_and(|found| found == value);
+        if !is(QueueAttributeName::FifoQueue, "true") {
+            let what = format!(
+                "the queue {url} is a standard queue, which neither preserves order nor \
+                 deduplicates messages"
+            );
+            return vec![Finding::error(what).hint(
+                "create a FIFO queue (its name ends in .fifo); a standard queue cannot be converted",
+            )];
+        }
+        let mut findings = Vec::new();
+        if is(QueueAttributeName::ContentBasedDeduplication, "true") {
+            let what = format!(
+                "the queue {url} has content-based deduplication enabled, which Hookgate does not need"
+            );
+            findings.push(Finding::note(what));
+        }
+        let scoped = is(QueueAttributeName::DeduplicationScope, "messageGroup")
+            && is(QueueAttributeName::FifoThroughputLimit, "perMessageGroupId");
+        if !scoped {
+            let what = format!(
+                "the queue {url} is not in high-throughput mode: SQS throttles it at 300 requests/s"
+            );
+            findings.push(Finding::warning(what).hint(
+                "set DeduplicationScope = messageGroup and FifoThroughputLimit = perMessageGroupId",
+            ));
+        }
+        let delay = number(attributes, &QueueAttributeName::DelaySeconds).unwrap_or(0);
+        if delay > 0 {
+            findings.push(Finding::note(format!(
+                "the queue {url} delays every message by {delay} s"
+            )));
+        }
+        findings
+    }
+
+    /// Returns the retention of the dead-letter queue, or `None` if the queue has no dead-letter queue.
+    async fn dead_letters(&self, attributes: &Attributes) -> Result<Option<Duration>, Finding> {
+        let Some(policy) = attributes.get(&QueueAttributeName::RedrivePolicy) else {
+            return Ok(None);
+        };
+        let unread = |failure: &CallFailure| {
+            aws_call_failed("read the dead-letter queue's attributes", failure)
+        };
+        let arn = serde_json::from_str::<Redrive>(policy).map(|policy| policy.dead_letters);
+        let arn = arn.map_err(|error| unread(&CallFailure::Refused(error.to_string())))?;
+        // arn:aws:sqs:REGION:ACCOUNT:NAME
+        let mut parts = arn.rsplit(':');
+        let (name, account) = (
+            parts.next().unwrap_or_default(),
+            parts.next().unwrap_or_default(),
+        );
+        let url = self.client.get_queue_url().queue_name(name);
+        let url = url.queue_owner_aws_account_id(account).send().await;
+        let url = url.map_err(|error| unread(&aws::failure(&error)))?;
+        let attributes = self.attributes(url.queue_url().unwrap_or_default()).await;
+        let attributes = attributes.map_err(|error| unread(&aws::failure(&error)))?;
+        Ok(retention(&attributes))
+    }
+
+    /// Returns a finding if the gateway cannot send to the queue. The probe message contains a character that SQS
+    /// forbids, so it is never enqueued.
+    async fn may_send(&self) -> Option<Finding> {
+        let probe = SendMessageBatchRequestEntry::builder()
+            .id("probe")
+            .message_group_id("~check")
+            .message_deduplication_id("~check")
+            .message_body("\u{1}")
+            .build()
+            .ok()?;
+        let sent = self
+            .client
+            .send_message_batch()
+            .queue_url(&self.url)
+            .entries(probe)
+            .send()
+            .await;
+        let failure = aws::failure(&sent.err()?);
+        let is_contents = matches!(&failure, CallFailure::Refused(text)
+            if text.contains("InvalidMessageContents") || text.contains("InvalidParameterValue"));
+        (!is_contents)
+            .then(|| aws_call_failed(&format!("call sqs:SendMessage on {}", self.url), &failure))
+    }
+}
+
+impl SqsQueue {
+    /// Creates the queues and their dead-letter queues in an emulator, as Terraform does on AWS. Succeeds if they already
+    /// exist.
+    pub async fn create_queues(&self) -> Result<(), String> {
+        for queue in self.all() {
+            queue.create_pair().await?;
+        }
+        Ok(())
+    }
+
+    async fn create_pair(&self) -> Result<(), String> {
+        let name = self.url.rsplit('/').next().unwrap_or_default();
+        let name = name.strip_suffix(".fifo").unwrap_or(name);
+        let dead = self.create(&format!("{name}-dead.fifo"), None).await?;
+        let arn = self.attributes(&dead).await;
+        let arn = arn.map_err(|error| aws::failure(&error).to_string())?;
+        let arn = arn.get(&QueueAttributeName::QueueArn);
+        let policy = serde_json::json!({ "deadLetterTargetArn": arn, "maxReceiveCount": 3 });
+        let policy = policy.to_string();
+        self.create(&format!("{name}.fifo"), Some(policy)).await?;
+        Ok(())
+    }
+
+    /// Creates a queue and returns its URL. If the queue already exists with different attributes, fails without
+    /// changing it.
+    async fn create(&self, name: &str, redrive: Option<String>) -> Result<String, String> {
+        let create = self
+            .client
+            .create_queue()
+            .queue_name(name)
+            .attributes(QueueAttributeName::FifoQueue, "true")
+            .attributes(QueueAttributeName::DeduplicationScope, "messageGroup")
+            .attributes(QueueAttributeName::FifoThroughputLimit, "perMessageGroupId");
+        let create = match redrive {
+            Some(policy) => create.attributes(QueueAttributeName::RedrivePolicy, policy),
+            None => create,
+        };
+        let created = create.send().await;
+        let created = created.map_err(|error| aws::failure(&error).to_string())?;
+        Ok(created.queue_url.unwrap_or_default())
+    }
+}
+
+fn number(attributes: &Attributes, name: &QueueAttributeName) -> Option<u64> {
+    attributes.get(name)?.parse().ok()
+}
+
+fn retention(attributes: &Attributes) -> Option<Duration> {
+    number(attributes, &QueueAttributeName::MessageRetentionPeriod).map(Duration::from_secs)
+}
+
+fn depth(attributes: &Attributes) -> QueueDepth {
+    let of = |name| number(attributes, &name).unwrap_or(0);
+    QueueDepth {
+        visible: of(QueueAttributeName::ApproximateNumberOfMessages),
+        in_flight: of(QueueAttributeName::ApproximateNumberOfMessagesNotVisible),
+        delayed: of(QueueAttributeName::ApproximateNumberOfMessagesDelayed),
+        exempt: 0,
+    }
+}
+
+fn facts(attributes: &Attributes, dead_letters: Option<Duration>) -> Option<QueueFacts> {
+    let max_message = number(attributes, &QueueAttributeName::MaximumMessageSize)?;
+    Some(QueueFacts {
+        retention: Retention {
+            queue: retention(attributes)?,
+            dead_letters,
+        },
+        max_message: usize::try_from(max_message).ok()?,
+    })
+}

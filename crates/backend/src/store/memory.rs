@@ -1,0 +1,189 @@
+//! An in-memory claim store, which is the reference implementation. It is meant for tests and benchmarks, and is not
+//! durable.
+//!
+//! The store keeps either all claims, for tests, or only the newest ones, so that memory use stays bounded in a
+//! benchmark.
+
+use std::collections::{HashMap, VecDeque};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use hookgate_process::clock::SharedClock;
+
+use super::search::matching_id;
+use super::{
+    Claim, ClaimRequest, ClaimResult, ClaimStore, ClaimToken, Release, ReopenRequest, Replication,
+    Settlement, StoreError, rules,
+};
+use crate::delivery::EventKey;
+use crate::inspect::{Inspect, Inspection};
+
+/// A claim store that keeps its records in memory.
+pub struct MemoryStore {
+    clock: SharedClock,
+    claims: Arc<Mutex<Claims>>,
+}
+
+struct Claims {
+    by_key: HashMap<String, Claim>,
+    /// The capacity and the claim keys, oldest first, if the number of claims is limited.
+    order: Option<(usize, VecDeque<String>)>,
+}
+
+impl Claims {
+    fn record(&mut self, key: &str, claim: Claim) {
+        if self.by_key.insert(key.to_owned(), claim).is_some() {
+            return;
+        }
+        if let Some((most, order)) = &mut self.order {
+            if order.len() == *most
+                && let Some(oldest) = order.pop_front()
+            {
+                self.by_key.remove(&oldest);
+            }
+            order.push_back(key.to_owned());
+        }
+    }
+}
+
+impl MemoryStore {
+    /// Creates an empty store with no capacity limit.
+    pub fn new(clock: SharedClock) -> Self {
+        Self::of(clock, HashMap::new(), None)
+    }
+
+    /// Creates an empty store that keeps up to `most` claims and evicts the oldest when it is full.
+    pub fn keeping(clock: SharedClock, most: usize) -> Self {
+        let order = VecDeque::with_capacity(most);
+        Self::of(clock, HashMap::with_capacity(most + 1), Some((most, order)))
+    }
+
+    fn of(
+        clock: SharedClock,
+        by_key: HashMap<String, Claim>,
+        order: Option<(usize, VecDeque<String>)>,
+    ) -> Self {
+        Self {
+            clock,
+            claims: Arc::new(Mutex::new(Claims { by_key, order })),
+        }
+    }
+
+    /// Returns a store that shares these claims but uses a different clock, to simulate gateways whose clocks differ.
+    #[must_use]
+    pub fn judged_by(&self, clock: SharedClock) -> Self {
+        Self {
+            clock,
+            claims: Arc::clone(&self.claims),
+        }
+    }
+
+    fn claims(&self) -> MutexGuard<'_, Claims> {
+        self.claims.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Inspect for MemoryStore {
+    async fn inspect(&self) -> Inspection {
+        Inspection::default()
+    }
+}
+
+impl ClaimStore for MemoryStore {
+    async fn claim(&self, request: &ClaimRequest) -> Result<ClaimResult, StoreError> {
+        let mut claims = self.claims();
+        let found = claims.by_key.get(&request.key).cloned();
+        let (claimed, write) = rules::claim(found, request, self.clock.wall_ms());
+        if let Some(record) = write {
+            claims.record(&request.key, record);
+        }
+        Ok(claimed)
+    }
+
+    async fn settle(&self, settlement: &Settlement) -> Result<Replication, StoreError> {
+        let mut claims = self.claims();
+        let found = claims.by_key.get(&settlement.key);
+        if rules::settles(found, &settlement.claim, self.clock.wall_ms()) {
+            claims.record(&settlement.key, settlement.claim.clone());
+        }
+        Ok(Replication::Safely)
+    }
+
+    async fn release(&self, key: &str, token: ClaimToken, how: Release) -> Result<(), StoreError> {
+        let mut claims = self.claims();
+        let Some(found) = claims
+            .by_key
+            .get_mut(key)
+            .filter(|found| rules::releases(found, token))
+        else {
+            return Ok(());
+        };
+        match how {
+            Release::Delete => drop(claims.by_key.remove(key)),
+            Release::EndLease => found.lease_until = 0,
+        }
+        Ok(())
+    }
+
+    async fn forget(&self, key: &str, asked: &ReopenRequest) -> Result<bool, StoreError> {
+        let mut claims = self.claims();
+        let found = claims.by_key.get(key);
+        let next = rules::forget(found, asked, self.clock.wall_ms());
+        let forgotten = next.map(|next| claims.record(key, next));
+        Ok(forgotten.is_some())
+    }
+
+    async fn look(&self, key: &str) -> Result<Option<Claim>, StoreError> {
+        let now = self.clock.wall_ms();
+        Ok(self
+            .claims()
+            .by_key
+            .get(key)
+            .filter(|claim| !claim.is_expired(now))
+            .cloned())
+    }
+
+    fn search(&self, event: &EventKey) -> Result<Option<Vec<String>>, StoreError> {
+        let (claims, now) = (self.claims(), self.clock.wall_ms());
+        let ids = claims
+            .by_key
+            .iter()
+            .filter(|(_, claim)| !claim.is_expired(now))
+            .filter_map(|(key, claim)| matching_id(event, key, &claim.body_sha256))
+            .collect();
+        Ok(Some(ids))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use hookgate_process::clock::ManualClock;
+
+    use super::*;
+    use crate::store::ContentDigests;
+
+    #[tokio::test]
+    async fn a_store_that_keeps_so_many_claims_forgets_the_oldest() {
+        let store = MemoryStore::keeping(ManualClock::at(1_700_000_000_000), 2);
+        for key in ["a", "b", "b", "c"] {
+            let request = ClaimRequest {
+                key: key.to_owned(),
+                token: ClaimToken::new(),
+                lease: Duration::from_secs(1),
+                group: String::new(),
+                queue: String::new(),
+                content: ContentDigests::default(),
+                any_content: false,
+                ttl: Duration::from_secs(60),
+                take_over: None,
+            };
+            store.claim(&request).await.unwrap();
+        }
+        let mut kept = Vec::new();
+        for key in ["a", "b", "c"] {
+            kept.push(store.look(key).await.unwrap().is_some());
+        }
+        assert_eq!(kept, [false, true, true]);
+    }
+}

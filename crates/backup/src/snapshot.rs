@@ -1,0 +1,138 @@
+//! Takes snapshots of the stores that this process has open, and writes them as a stream.
+
+use std::fs::{self, File};
+use std::io::{Read as _, Write};
+
+use hookgate_consumer::hosted::WorkerInstance;
+use hookgate_embedded::Embedded;
+use hookgate_embedded::snapshot::{CHECKPOINT, FileSnapshot, IDENTITY};
+use redb::{MultimapTableHandle as _, ReadTransaction, TableHandle as _};
+
+use super::store::BackupStore;
+use super::{BackupError, stream};
+
+/// The maximum number of a file's bytes in one record.
+const PIECE: u64 = 1 << 20;
+
+/// The snapshots of one backup. Writers do not wait for a snapshot, but cannot free the space that it refers to.
+pub struct StoreSnapshots {
+    data: Option<FileSnapshot>,
+    /// The queue's file `IDENTITY`, or nothing.
+    identity: Vec<u8>,
+    parking: Option<ReadTransaction>,
+}
+
+impl StoreSnapshots {
+    /// Takes the snapshots in the order of [`BackupStore::ALL`]. This function may block.
+    pub fn take(
+        data: Option<&Embedded>,
+        worker: Option<&WorkerInstance>,
+    ) -> Result<Self, BackupError> {
+        let data = data.map(Embedded::snapshot).transpose()?;
+        let identity = data
+            .as_ref()
+            .map(|data| data.layout.directory.with_file_name(IDENTITY));
+        let identity = match identity.filter(|path| path.exists()) {
+            Some(path) => fs::read(&path).map_err(BackupError::at(&path))?,
+            None => Vec::new(),
+        };
+        let parking = match worker {
+            Some(worker) => worker.parking_snapshot()?,
+            None => None,
+        };
+        Ok(Self {
+            data,
+            identity,
+            parking,
+        })
+    }
+
+    /// Returns the stores that have a snapshot.
+    pub fn stores(&self) -> Vec<BackupStore> {
+        let has_snapshot = |store: &BackupStore| match store {
+            BackupStore::Data => self.data.is_some(),
+            BackupStore::Parking => self.parking.is_some(),
+        };
+        BackupStore::ALL.into_iter().filter(has_snapshot).collect()
+    }
+
+    /// Writes the stream and releases the snapshots. If a store cannot be read, the stream ends with the reason.
+    pub fn send(self, to: &mut dyn Write) -> Result<(), BackupError> {
+        let Self {
+            data,
+            identity,
+            parking,
+        } = self;
+        let sent = data
+            .map_or(Ok(()), |files| send_files(&files, &identity, to))
+            .and_then(|()| {
+                parking.map_or(Ok(()), |rows| send_tables(BackupStore::Parking, &rows, to))
+            });
+        let ended = match &sent {
+            Ok(()) => stream::write(to, stream::END, &[], &[]),
+            Err(BackupError::Interrupted(_)) => return sent,
+            Err(error) => stream::write(to, stream::FAILED, error.to_string().as_bytes(), &[]),
+        };
+        let flushed = ended.and_then(|()| to.flush());
+        sent.and(flushed.map_err(BackupError::Interrupted))
+    }
+}
+
+fn send_files(
+    snapshot: &FileSnapshot,
+    identity: &[u8],
+    to: &mut dyn Write,
+) -> Result<(), BackupError> {
+    // Release 0.3.0 rejects an unknown file, but ignores this field.
+    stream::write(
+        to,
+        stream::STORE,
+        BackupStore::Data.name().as_bytes(),
+        identity,
+    )
+    .map_err(BackupError::Interrupted)?;
+    let mut send =
+        |tag, field: &[u8]| stream::write(to, tag, field, &[]).map_err(BackupError::Interrupted);
+    send(stream::FILE, CHECKPOINT.as_bytes())?;
+    send(stream::BYTES, &snapshot.checkpoint)?;
+    let mut piece = Vec::new();
+    for (name, size) in &snapshot.files {
+        send(stream::FILE, name.name().as_bytes())?;
+        let path = snapshot.layout.path(*name);
+        let mut file = File::open(&path)
+            .map_err(BackupError::at(&path))?
+            .take(*size);
+        loop {
+            piece.clear();
+            let read = (&mut file).take(PIECE).read_to_end(&mut piece);
+            if read.map_err(BackupError::at(&path))? == 0 {
+                break;
+            }
+            send(stream::BYTES, &piece)?;
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn send_tables(
+    store: BackupStore,
+    snapshot: &ReadTransaction,
+    to: &mut dyn Write,
+) -> Result<(), BackupError> {
+    let multimaps = snapshot.list_multimap_tables();
+    if let Some(table) = multimaps.map_err(BackupError::database)?.next() {
+        return Err(BackupError::Unknown {
+            kind: "table",
+            name: table.name().to_owned(),
+        });
+    }
+    stream::write(to, stream::STORE, store.name().as_bytes(), &[])
+        .map_err(BackupError::Interrupted)?;
+    for handle in snapshot.list_tables().map_err(BackupError::database)? {
+        let table = store.table(handle.name())?;
+        stream::write(to, stream::TABLE, handle.name().as_bytes(), &[])
+            .map_err(BackupError::Interrupted)?;
+        table.export(snapshot, to)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,478 @@
+//! Implements receiving and deleting messages for the embedded queue. Consumer operations run in the writer's
+//! transactions, and their results are returned after the commit.
+//!
+//! A receive is as durable as a delete. A message's visibility timeout and receipt handle survive a restart, so that a
+//! second consumer does not receive a message that is still in flight.
+
+use std::sync::atomic::AtomicU64;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use hookgate_backend::queue::consume::{
+    Consume, HandleError, LimitsFrom, MoveTask, QueueId, QueuePolicy, QueueState, ReceiptHandle,
+    ReceiveRequest, ReceivedMessage,
+};
+use hookgate_backend::queue::{LimitsStatus, QueueDepth, QueueError, TenantId};
+use hookgate_backend::store::StoreError;
+use hookgate_process::clock::{SharedClock, millis};
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep_until};
+
+use super::batch::WriteBatch;
+use super::index::{MessageIndex, MessageState, ReceiveSelection, StoredQueues};
+use super::record::{Receipt, RecordError, decode_message};
+use super::retention::RetentionClock;
+use super::storage::entry::{Counters, LogEntry};
+use super::storage::frame::decode;
+use super::{Embedded, WriteOperation, WriteResult, ended};
+
+const LOG_TARGET: &str = "hookgate::embedded::consume";
+
+/// The maximum number of messages that one transaction deletes or moves for one request.
+pub(super) const AT_ONCE: usize = 2_000;
+
+/// The maximum time for which a delete can be repeated with the same handle. This is far longer than an SDK retries.
+const RECEIPT_KEPT: Duration = Duration::from_mins(5);
+
+/// A consumer operation for the writer thread.
+pub(super) enum ConsumeOperation {
+    Receive {
+        queue: QueueId,
+        max: usize,
+        capacity: Option<usize>,
+        hide_ms: u64,
+        attempt: Option<String>,
+    },
+    Delete(Vec<ReceiptHandle>),
+    Hide(Vec<(ReceiptHandle, u64)>),
+    /// Deletes the queue's messages whose sequence number is below the given one.
+    Purge(QueueId, u64),
+    /// Moves dead letters back to the event queue. The fields are an exclusive upper bound on the sequence number and
+    /// the maximum number of messages.
+    Revive(u64, usize),
+    /// Deletes messages that have exceeded their retention period.
+    Expire,
+}
+
+impl ConsumeOperation {
+    pub(super) fn is_move(&self) -> bool {
+        matches!(self, Self::Revive(..))
+    }
+}
+
+/// The result of a consumer operation, which is returned only after the commit.
+pub(super) enum ConsumeResult {
+    Given(Vec<(u64, MessageState)>),
+    Each(Vec<Result<(), HandleError>>),
+    Removed(usize),
+}
+
+/// The queue state that is shared between the writer thread and waiting consumers.
+pub(super) struct SharedQueues {
+    index: Mutex<MessageIndex>,
+    /// Notified after each commit.
+    pub(super) changed: Notify,
+    pub(super) policy: QueuePolicy,
+    /// The number of checkpoints, merges and relocations that have failed.
+    pub(super) maintenance_failures: AtomicU64,
+    /// The size of the files that the database needed at its last cleanup.
+    pub(super) stored_bytes: AtomicU64,
+}
+
+impl SharedQueues {
+    pub(super) fn new(policy: QueuePolicy) -> Self {
+        Self {
+            index: Mutex::new(MessageIndex::new(policy.clone())),
+            changed: Notify::new(),
+            policy,
+            maintenance_failures: AtomicU64::new(0),
+            stored_bytes: AtomicU64::new(0),
+        }
+    }
+
+    pub(super) fn index(&self) -> MutexGuard<'_, MessageIndex> {
+        self.index.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Rebuilds the message index, which is locked only for the final swap. Puts the limits into effect in `counters` if
+    /// the policy says so.
+    pub(super) fn load(&self, stored: StoredQueues, counters: &mut Counters, clock: &SharedClock) {
+        if self.policy.limits_from == LimitsFrom::Start {
+            counters.limited_from.get_or_insert(counters.next);
+        }
+        let mut index = MessageIndex::of(
+            self.policy.clone(),
+            stored,
+            counters.limited_from,
+            clock.wall_ms(),
+        );
+        index.retention = RetentionClock::resume(counters.retention_clock, clock.monotonic());
+        std::mem::swap(&mut *self.index(), &mut index);
+    }
+}
+
+impl WriteBatch<'_, '_> {
+    /// Applies a consumer operation.
+    pub(super) fn consume(
+        &mut self,
+        asked: &ConsumeOperation,
+    ) -> Result<ConsumeResult, RecordError> {
+        match asked {
+            ConsumeOperation::Receive {
+                queue,
+                max,
+                capacity,
+                hide_ms,
+                attempt,
+            } => {
+                if self.index.limits() == LimitsStatus::Pending {
+                    self.log.counters.limited_from = Some(self.log.counters.next);
+                    self.index.begin_limits(self.log.counters.next);
+                }
+                self.expire(*queue);
+                let attempt = attempt.as_deref();
+                let ReceiveSelection { given, dead } =
+                    self.index
+                        .pick(*queue, (*max, *capacity), *hide_ms, attempt, self.now);
+                for (sequence, entry) in &given {
+                    self.log
+                        .append(LogEntry::Received(*sequence, entry.receive));
+                }
+                for (sequence, entry) in dead {
+                    tracing::warn!(
+                        target: LOG_TARGET,
+                        sequence,
+                        receives = entry.receive.receives,
+                        "a message was moved to the dead-letter queue: it was received \
+                         `queue.embedded.max_receives` times without being deleted"
+                    );
+                    self.move_to(QueueId::Dead, sequence, entry)?;
+                }
+                Ok(ConsumeResult::Given(given))
+            }
+            ConsumeOperation::Delete(handles) => {
+                let each = handles.iter().map(|handle| self.delete(*handle));
+                each.collect::<Result<_, _>>().map(ConsumeResult::Each)
+            }
+            ConsumeOperation::Hide(handles) => {
+                let each = handles.iter().map(|(handle, ms)| self.hide(*handle, *ms));
+                Ok(ConsumeResult::Each(each.collect()))
+            }
+            ConsumeOperation::Purge(queue, before) => {
+                let purged = self.index.purge(*queue, *before, AT_ONCE);
+                for (sequence, state) in &purged {
+                    self.remove_with_receipt(*sequence, state);
+                }
+                Ok(ConsumeResult::Removed(purged.len()))
+            }
+            ConsumeOperation::Revive(before, limit) => {
+                let limit = (*limit).min(AT_ONCE);
+                let leaving = self.index.leave(QueueId::Dead, *before, limit, self.now);
+                let moved = leaving.len();
+                for (sequence, entry) in leaving {
+                    self.move_to(QueueId::Events, sequence, entry)?;
+                }
+                Ok(ConsumeResult::Removed(moved))
+            }
+            ConsumeOperation::Expire => {
+                let mut expired = 0;
+                for queue in QueueId::ALL {
+                    expired += self.expire(queue);
+                }
+                Ok(ConsumeResult::Removed(expired))
+            }
+        }
+    }
+
+    fn delete(&mut self, handle: ReceiptHandle) -> Result<Result<(), HandleError>, RecordError> {
+        if handle.sequence >= self.log.counters.next {
+            return Ok(Err(HandleError::Unknown));
+        }
+        Ok(match self.index.delete(handle, self.now) {
+            Err(error) => Err(error),
+            // The message is no longer in the queue. Succeed only if this handle matches a stored receipt, which makes
+            // this a repeated delete. Otherwise another consumer received the message, or it became a dead letter that
+            // may be moved back.
+            Ok(None) => {
+                let record = self.log.get(&Receipt::key(handle.sequence))?;
+                match record
+                    .as_ref()
+                    .map(|record| decode(&record.bytes))
+                    .transpose()?
+                {
+                    Some((Receipt { nonce, until }, _))
+                        if nonce == handle.nonce && until > self.now =>
+                    {
+                        Ok(())
+                    }
+                    _ => Err(HandleError::Expired),
+                }
+            }
+            Ok(Some(state)) => {
+                self.remove_with_receipt(handle.sequence, &state);
+                Ok(())
+            }
+        })
+    }
+
+    fn remove_with_receipt(&mut self, sequence: u64, state: &MessageState) {
+        self.log.append(LogEntry::Removed(sequence));
+        let until = state
+            .receive
+            .hidden_until
+            .min(self.now + millis(RECEIPT_KEPT));
+        if until > self.now {
+            self.log.put(
+                Receipt::key(sequence),
+                Receipt {
+                    nonce: state.receive.nonce,
+                    until,
+                }
+                .to_value(),
+            );
+        }
+    }
+
+    fn hide(&mut self, handle: ReceiptHandle, hide_ms: u64) -> Result<(), HandleError> {
+        if handle.sequence >= self.log.counters.next {
+            return Err(HandleError::Unknown);
+        }
+        let state = self.index.hide(handle, hide_ms, self.now)?;
+        self.log
+            .append(LogEntry::Received(handle.sequence, state.receive));
+        Ok(())
+    }
+
+    /// Moves a message to the end of the other queue. Moving it back to the event queue resets its receive count.
+    fn move_to(&mut self, to: QueueId, from: u64, state: MessageState) -> Result<(), RecordError> {
+        let MessageState { entry, mut receive } = state;
+        if to == QueueId::Events {
+            (receive.receives, receive.first_received) = (0, 0);
+        }
+        (receive.moved_at, receive.hidden_until) = (self.now, 0);
+        let held = decode_message(&self.log.read(entry.location)?)?;
+        let sequence = self.enqueue(to, &held.message, held.sent_at);
+        self.log.append(LogEntry::Received(sequence, receive));
+        self.log.append(LogEntry::Removed(from));
+        self.index.set_receive_state(sequence, receive, self.now);
+        Ok(())
+    }
+
+    /// Deletes some expired messages of both queues, and returns whether more may remain.
+    pub(super) fn sweep(&mut self) -> bool {
+        QueueId::ALL
+            .map(|queue| self.expire(queue))
+            .contains(&AT_ONCE)
+    }
+
+    /// Deletes some messages that have exceeded their retention period, and returns how many were deleted.
+    fn expire(&mut self, queue: QueueId) -> usize {
+        let expired = self.index.expire(queue, AT_ONCE, self.now);
+        for sequence in &expired {
+            self.log.append(LogEntry::Removed(*sequence));
+        }
+        if let (Some(first), Some(last)) = (expired.first(), expired.last()) {
+            tracing::error!(
+                target: LOG_TARGET,
+                queue = queue.name(),
+                messages = expired.len(),
+                first,
+                last,
+                "unconsumed messages were deleted: they exceeded the retention period set in \
+                 `queue.embedded`"
+            );
+        }
+        expired.len()
+    }
+}
+
+impl Embedded {
+    pub(super) async fn consume(
+        &self,
+        asked: ConsumeOperation,
+    ) -> Result<ConsumeResult, QueueError> {
+        told(self.ask(WriteOperation::Consume(asked)).await)
+    }
+
+    /// Reads the messages that a receive selected. This is called after the commit that hides them.
+    async fn read(
+        &self,
+        queue: QueueId,
+        given: Vec<(u64, MessageState)>,
+    ) -> Result<Vec<ReceivedMessage>, QueueError> {
+        let database = self.database().await.map_err(refused)?;
+        let mut taken = Vec::with_capacity(given.len());
+        for (sequence, state) in given {
+            let held = self.read_message(&database, sequence, &state)?;
+            taken.extend(held.map(|held| ReceivedMessage {
+                handle: ReceiptHandle {
+                    queue,
+                    sequence,
+                    nonce: state.receive.nonce,
+                },
+                held,
+                since: state.since(),
+                first_received: state.receive.first_received,
+            }));
+        }
+        Ok(taken)
+    }
+
+    /// Returns the queue depth to compare with the backpressure water marks, or `None` while the marks are not in
+    /// effect.
+    pub async fn pressing(&self) -> Option<Result<QueueDepth, QueueError>> {
+        if self.queues.index().limits() != LimitsStatus::On {
+            return None;
+        }
+        let state = self.swept_state(QueueId::Events).await;
+        Some(state.map(|state| state.depth))
+    }
+
+    /// Returns the number of queued events of each tenant that has any.
+    pub fn depth_by_tenant(&self) -> Vec<(TenantId, u64)> {
+        self.queues.index().depth_by_tenant()
+    }
+
+    /// Deletes the messages that have exceeded their retention period, and then returns the queue's state.
+    pub async fn swept_state(&self, queue: QueueId) -> Result<QueueState, QueueError> {
+        self.queues.index().tick(self.clock.monotonic());
+        if self.queues.index().has_expired(self.clock.wall_ms()) {
+            while let ConsumeResult::Removed(AT_ONCE..) =
+                self.consume(ConsumeOperation::Expire).await?
+            {}
+        }
+        Ok(self.state(queue))
+    }
+}
+
+pub(super) fn told(done: Result<WriteResult, StoreError>) -> Result<ConsumeResult, QueueError> {
+    match done.map_err(refused)? {
+        WriteResult::Consumed(told) => Ok(told),
+        _ => Err(refused(ended())),
+    }
+}
+
+pub(super) fn refused(error: StoreError) -> QueueError {
+    match error {
+        StoreError::Refused(reason) => QueueError::Refused(reason),
+        StoreError::Busy(reason) => QueueError::Busy(reason),
+        StoreError::Ambiguous(reason) => QueueError::Ambiguous(reason),
+    }
+}
+
+fn each(told: ConsumeResult) -> Vec<Result<(), HandleError>> {
+    match told {
+        ConsumeResult::Each(each) => each,
+        ConsumeResult::Given(_) | ConsumeResult::Removed(_) => Vec::new(),
+    }
+}
+
+impl Consume for Embedded {
+    async fn receive(
+        &self,
+        queue: QueueId,
+        asked: &ReceiveRequest,
+    ) -> Result<Vec<ReceivedMessage>, QueueError> {
+        let ends = Instant::now() + asked.wait;
+        loop {
+            let mut changed = std::pin::pin!(self.queues.changed.notified());
+            changed.as_mut().enable();
+            let (is_ready, is_first, next) = {
+                let mut index = self.queues.index();
+                let now = self.clock.wall_ms();
+                let (is_ready, next) = index.is_ready(queue, asked.attempt.as_deref(), now);
+                let next = next.map(|next| Duration::from_millis(next.saturating_sub(now).max(1)));
+                (is_ready, index.limits() == LimitsStatus::Pending, next)
+            };
+            if is_ready || is_first {
+                let told = self.consume(ConsumeOperation::Receive {
+                    queue,
+                    max: asked.max,
+                    capacity: asked.capacity,
+                    hide_ms: millis(asked.visibility),
+                    attempt: asked.attempt.clone(),
+                });
+                if let ConsumeResult::Given(given) = told.await?
+                    && !given.is_empty()
+                {
+                    return self.read(queue, given).await;
+                }
+            }
+            // Also wake up when the next visibility timeout expires, because no commit signals that.
+            let wakes = next.map_or(ends, |next| ends.min(Instant::now() + next));
+            if Instant::now() >= ends {
+                return Ok(Vec::new());
+            }
+            tokio::select! {
+                () = changed => {}
+                () = sleep_until(wakes) => {}
+                () = asked.stop.cancelled() => return Ok(Vec::new()),
+            }
+        }
+    }
+
+    async fn delete(
+        &self,
+        _: QueueId,
+        handles: Vec<ReceiptHandle>,
+    ) -> Result<Vec<Result<(), HandleError>>, QueueError> {
+        self.consume(ConsumeOperation::Delete(handles))
+            .await
+            .map(each)
+    }
+
+    async fn hide(
+        &self,
+        _: QueueId,
+        handles: Vec<(ReceiptHandle, Duration)>,
+    ) -> Result<Vec<Result<(), HandleError>>, QueueError> {
+        let handles = handles.into_iter();
+        let handles = handles.map(|(handle, hidden)| (handle, millis(hidden)));
+        self.consume(ConsumeOperation::Hide(handles.collect()))
+            .await
+            .map(each)
+    }
+
+    async fn purge(&self, queue: QueueId) -> Result<bool, QueueError> {
+        let now = self.clock.wall_ms();
+        if !self.queues.index().may_purge(queue, now) {
+            return Ok(false);
+        }
+        let before = self.next_sequence().await?;
+        while let ConsumeResult::Removed(AT_ONCE) =
+            self.consume(ConsumeOperation::Purge(queue, before)).await?
+        {}
+        Ok(true)
+    }
+
+    fn state(&self, queue: QueueId) -> QueueState {
+        self.queues.index().state(queue, self.clock.wall_ms())
+    }
+
+    fn policy(&self) -> &QueuePolicy {
+        &self.queues.policy
+    }
+
+    fn start_move(&self, per_second: Option<u32>) -> Option<String> {
+        self.begin_move(per_second)
+    }
+
+    fn moves(&self) -> Vec<MoveTask> {
+        self.moves.list()
+    }
+
+    fn cancel_move(&self, handle: &str) -> Option<u64> {
+        self.moves.cancel(handle)
+    }
+}
+
+impl Embedded {
+    /// Returns the sequence number of the next message, as of the last commit.
+    pub(super) async fn next_sequence(&self) -> Result<u64, QueueError> {
+        let database = self.database().await.map_err(refused)?;
+        Ok(database.end().counters.next)
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,481 @@
+use std::path::Path;
+use std::sync::Arc;
+
+use hookgate_backend::delivery::Message;
+use hookgate_backend::queue::EventQueue;
+use hookgate_backend::queue::consume::MoveStatus;
+use hookgate_message::attribute;
+use hookgate_process::clock::{Deadline, ManualClock, SharedClock};
+use tokio_util::sync::CancellationToken;
+
+use super::*;
+use crate::pointers::PointerScan;
+use crate::tests::NOON;
+
+fn open(directory: &Path, clock: &Arc<ManualClock>) -> Embedded {
+    let clock: SharedClock = Arc::<ManualClock>::clone(clock);
+    let policy = QueuePolicy {
+        max_receives: 2,
+        ..QueuePolicy::default()
+    };
+    Embedded::open_with(directory, clock, Duration::from_secs(300), policy).unwrap()
+}
+
+async fn send(embedded: &Embedded, key: &str, group: &str) {
+    send_body(embedded, key, group, format!("body of {key}")).await;
+}
+
+async fn send_body(embedded: &Embedded, key: &str, group: &str, body: String) {
+    let message = Message {
+        deduplication_id: key.to_owned(),
+        group_id: group.to_owned(),
+        attributes: vec![("ce-id".into(), key.to_owned())],
+        body: body.into(),
+    };
+    let lease = Deadline::start(&embedded.clock, Duration::from_secs(30));
+    embedded.send(&message, &lease).await.unwrap();
+}
+
+fn asking(wait: Duration) -> ReceiveRequest {
+    ReceiveRequest {
+        max: 10,
+        capacity: None,
+        visibility: Duration::from_secs(30),
+        wait,
+        attempt: None,
+        stop: CancellationToken::new(),
+    }
+}
+
+async fn receive(embedded: &Embedded, queue: QueueId) -> Vec<ReceivedMessage> {
+    let asked = asking(Duration::ZERO);
+    embedded.receive(queue, &asked).await.unwrap()
+}
+
+fn keys(taken: &[ReceivedMessage]) -> Vec<&str> {
+    let keys = taken.iter();
+    keys.map(|taken| taken.held.message.deduplication_id.as_str())
+        .collect()
+}
+
+async fn delete(embedded: &Embedded, taken: &ReceivedMessage) -> Result<(), HandleError> {
+    let handles = vec![taken.handle];
+    let done = embedded.delete(taken.handle.queue, handles).await;
+    done.unwrap()[0]
+}
+
+#[tokio::test]
+async fn what_is_in_flight_stays_so_over_a_restart_and_its_handle_deletes_it() {
+    let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
+    let embedded = open(directory.path(), &clock);
+    for key in ["a1", "a2"] {
+        send(&embedded, key, "a").await;
+    }
+    let asked = ReceiveRequest {
+        max: 1,
+        ..asking(Duration::ZERO)
+    };
+    let taken = embedded.receive(QueueId::Events, &asked).await.unwrap();
+    assert_eq!(keys(&taken), ["a1"]);
+    assert_eq!(&taken[0].held.message.body[..], b"body of a1");
+    drop(embedded);
+
+    let embedded = open(directory.path(), &clock);
+    assert!(receive(&embedded, QueueId::Events).await.is_empty());
+    assert_eq!(embedded.state(QueueId::Events).depth.in_flight, 1);
+    assert_eq!(delete(&embedded, &taken[0]).await, Ok(()));
+    let next = receive(&embedded, QueueId::Events).await;
+    assert_eq!(keys(&next), ["a2"]);
+    assert_eq!(delete(&embedded, &next[0]).await, Ok(()));
+    drop(embedded);
+
+    let embedded = open(directory.path(), &clock);
+    assert_eq!(embedded.state(QueueId::Events), QueueState::default());
+    let never = ReceiptHandle {
+        sequence: 99,
+        ..taken[0].handle
+    };
+    let done = embedded.delete(QueueId::Events, vec![never]).await;
+    assert_eq!(done.unwrap(), [Err(HandleError::Unknown)]);
+}
+
+#[tokio::test]
+async fn a_receive_waits_for_a_message_and_for_one_that_comes_back() {
+    let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
+    let embedded = open(directory.path(), &clock);
+    let asked = asking(Duration::from_secs(20));
+    let (taken, ()) = tokio::join!(
+        embedded.receive(QueueId::Events, &asked),
+        send(&embedded, "k", "a")
+    );
+    let taken = taken.unwrap();
+    assert_eq!(keys(&taken), ["k"]);
+    let give_back = vec![(taken[0].handle, Duration::ZERO)];
+    let (again, hidden) = tokio::join!(
+        embedded.receive(QueueId::Events, &asked),
+        embedded.hide(QueueId::Events, give_back)
+    );
+    assert_eq!(hidden.unwrap(), [Ok(())]);
+    assert_eq!(again.unwrap()[0].held.receives, 2);
+    asked.stop.cancel();
+    let nothing = embedded.receive(QueueId::Events, &asked).await.unwrap();
+    assert_eq!(nothing, [], "it does not wait any more");
+}
+
+#[tokio::test]
+async fn a_crash_loop_ends_in_the_dead_letters_and_a_move_brings_them_back() {
+    let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
+    let embedded = open(directory.path(), &clock);
+    for key in ["a1", "a2"] {
+        send(&embedded, key, "a").await;
+    }
+    for _ in 0..2 {
+        assert_eq!(
+            keys(&receive(&embedded, QueueId::Events).await),
+            ["a1", "a2"]
+        );
+        clock.advance(Duration::from_secs(30));
+    }
+    assert!(receive(&embedded, QueueId::Events).await.is_empty());
+    drop(embedded);
+    let embedded = open(directory.path(), &clock);
+    let dead = receive(&embedded, QueueId::Dead).await;
+    assert_eq!(keys(&dead), ["a1", "a2"]);
+    assert_eq!((dead[0].since, dead[0].held.receives), (NOON + 60_000, 3));
+    assert_eq!(dead[0].held.sent_at, NOON);
+    for taken in &dead {
+        let back = vec![(taken.handle, Duration::ZERO)];
+        assert_eq!(embedded.hide(QueueId::Dead, back).await.unwrap(), [Ok(())]);
+    }
+
+    let task = embedded.start_move(None).unwrap();
+    assert_eq!(embedded.start_move(None), None, "one at a time");
+    let back = asking(Duration::from_secs(20));
+    let mut came = Vec::new();
+    while came.len() < 2 {
+        let taken = embedded.receive(QueueId::Events, &back).await.unwrap();
+        for taken in &taken {
+            assert_eq!(delete(&embedded, taken).await, Ok(()));
+            assert_eq!(taken.held.receives, 1);
+        }
+        came.extend(taken.into_iter().map(|taken| taken.held.message.body));
+    }
+    assert_eq!(came, ["body of a1", "body of a2"]);
+    let moves = embedded.moves();
+    assert_eq!((&moves[0].handle, moves[0].moved), (&task, 2));
+    assert_ne!(moves[0].state, MoveStatus::Failed);
+    assert_eq!(embedded.state(QueueId::Dead), QueueState::default());
+}
+
+#[tokio::test]
+async fn what_nobody_took_is_gone_with_its_retention_and_counts_no_more() {
+    let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
+    let embedded = open(directory.path(), &clock);
+    assert!(receive(&embedded, QueueId::Events).await.is_empty());
+    send(&embedded, "old", "a").await;
+    clock.advance(QueuePolicy::default().retention / 2);
+    send(&embedded, "new", "b").await;
+    clock.advance(QueuePolicy::default().retention / 2);
+    let state = embedded.swept_state(QueueId::Events).await.unwrap();
+    assert_eq!(state.depth.total(), 1);
+    assert_eq!(keys(&receive(&embedded, QueueId::Events).await), ["new"]);
+}
+
+/// A backlog that built up while there were no consumers, or while the gateway was stopped, must not expire before
+/// consumers have had a chance to receive it.
+#[tokio::test]
+async fn what_nobody_could_take_is_not_deleted_for_its_age() {
+    let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
+    let kept = QueuePolicy::default().retention;
+    let shared: SharedClock = Arc::<ManualClock>::clone(&clock);
+    let policy = QueuePolicy {
+        is_consumed: false,
+        ..QueuePolicy::default()
+    };
+    let window = Duration::from_secs(300);
+    let embedded = Embedded::open_with(directory.path(), shared, window, policy).unwrap();
+    send(&embedded, "old", "a").await;
+    clock.advance(2 * kept);
+    let state = embedded.swept_state(QueueId::Events).await.unwrap();
+    assert_eq!(state.depth.total(), 1, "nobody was listened for");
+    assert!(embedded.pressing().await.is_none(), "nor does it press");
+    drop(embedded);
+
+    let embedded = open(directory.path(), &clock);
+    clock.advance(2 * kept);
+    let state = embedded.swept_state(QueueId::Events).await.unwrap();
+    assert_eq!(state.depth.total(), 1, "nobody has come yet");
+
+    // The first consumer arrives after the gateway has been running for longer than the retention period.
+    let asked = ReceiveRequest {
+        visibility: Duration::ZERO,
+        ..asking(Duration::ZERO)
+    };
+    assert_eq!(
+        embedded
+            .receive(QueueId::Events, &asked)
+            .await
+            .unwrap()
+            .len(),
+        1
+    );
+    send(&embedded, "new", "b").await;
+    let pressing = embedded.pressing().await.unwrap().unwrap();
+    assert_eq!((pressing.total(), pressing.exempt), (2, 1));
+    clock.advance(kept / 2);
+    let state = embedded.swept_state(QueueId::Events).await.unwrap();
+    assert_eq!(
+        state.depth.total(),
+        2,
+        "their time begins with the consumers'"
+    );
+    clock.advance(kept / 2);
+    let state = embedded.swept_state(QueueId::Events).await.unwrap();
+    assert_eq!(state.depth.total(), 0);
+}
+
+#[tokio::test]
+async fn limits_from_the_start_need_no_consumer_and_spare_what_was_there() {
+    let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
+    send(&open(directory.path(), &clock), "old", "a").await;
+    let policy = QueuePolicy {
+        is_consumed: false,
+        limits_from: LimitsFrom::Start,
+        ..QueuePolicy::default()
+    };
+    let limited = || {
+        let clock = Arc::<ManualClock>::clone(&clock);
+        Embedded::open_with(directory.path(), clock, Duration::ZERO, policy.clone()).unwrap()
+    };
+    clock.advance(2 * policy.retention);
+    send(&limited(), "new", "a").await;
+    let embedded = limited();
+    let depth = embedded.pressing().await.unwrap().unwrap();
+    assert_eq!((depth.total(), depth.exempt), (2, 1));
+    clock.advance(policy.retention);
+    assert_eq!(
+        embedded.pressing().await.unwrap().unwrap(),
+        QueueDepth::default()
+    );
+}
+
+#[tokio::test]
+async fn a_purge_takes_all_that_was_there() {
+    let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
+    let embedded = open(directory.path(), &clock);
+    for n in 0..5 {
+        send(&embedded, &format!("k{n}"), &format!("g{n}")).await;
+    }
+    let asked = ReceiveRequest {
+        max: 1,
+        ..asking(Duration::ZERO)
+    };
+    embedded.receive(QueueId::Events, &asked).await.unwrap();
+    assert!(embedded.purge(QueueId::Events).await.unwrap());
+    assert!(!embedded.purge(QueueId::Events).await.unwrap());
+    assert_eq!(embedded.state(QueueId::Events), QueueState::default());
+    drop(embedded);
+    let embedded = open(directory.path(), &clock);
+    assert_eq!(embedded.state(QueueId::Events), QueueState::default());
+}
+
+#[tokio::test]
+async fn a_cancelled_move_moves_nothing_more() {
+    let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
+    let embedded = open(directory.path(), &clock);
+    send(&embedded, "a1", "a").await;
+    while !receive(&embedded, QueueId::Events).await.is_empty() {
+        clock.advance(Duration::from_secs(30));
+    }
+    let task = embedded.start_move(None).unwrap();
+    assert_eq!(embedded.cancel_move(&task), Some(0));
+    let asked = asking(Duration::from_millis(300));
+    assert_eq!(embedded.receive(QueueId::Events, &asked).await.unwrap(), []);
+    assert_eq!(embedded.moves()[0].state, MoveStatus::Cancelled);
+}
+
+#[tokio::test]
+async fn receipts_of_deleted_and_purged_messages_end_with_their_visibility() {
+    let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
+    let mut embedded = open(directory.path(), &clock);
+    for round in ["restarted", "running"] {
+        for key in ["deleted", "purged"] {
+            send(&embedded, &format!("{round}-{key}"), "a").await;
+        }
+        let taken = receive(&embedded, QueueId::Events).await;
+        assert_eq!(delete(&embedded, &taken[0]).await, Ok(()));
+        assert!(embedded.purge(QueueId::Events).await.unwrap());
+        if round == "restarted" {
+            drop(embedded);
+            embedded = open(directory.path(), &clock);
+        }
+        for expected in [Ok(()), Err(HandleError::Expired)] {
+            assert_eq!(delete(&embedded, &taken[0]).await, expected, "{round}");
+            assert_eq!(delete(&embedded, &taken[1]).await, expected, "{round}");
+            clock.advance(Duration::from_secs(30));
+        }
+    }
+}
+
+const HOUR: Duration = Duration::from_hours(1);
+
+/// Opens a queue whose limits are in effect, and sends one message.
+async fn limited_with_one_message(directory: &Path, clock: &Arc<ManualClock>) -> Embedded {
+    let embedded = open(directory, clock);
+    assert!(receive(&embedded, QueueId::Events).await.is_empty());
+    send(&embedded, "old", "a").await;
+    embedded
+}
+
+async fn retained(embedded: &Embedded, queue: QueueId) -> u64 {
+    embedded.swept_state(queue).await.unwrap().depth.total()
+}
+
+#[tokio::test]
+async fn retention_sums_the_running_time_across_restarts_and_ignores_downtime() {
+    let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
+    let kept = QueuePolicy::default().retention;
+    let mut embedded = limited_with_one_message(directory.path(), &clock).await;
+    for (quarter, expected) in [1, 2, 2, 1, 0].into_iter().enumerate() {
+        if quarter == 1 {
+            send(&embedded, "new", "b").await;
+        }
+        clock.advance(kept / 4);
+        drop(embedded);
+        clock.advance(2 * kept);
+        embedded = open(directory.path(), &clock);
+        assert_eq!(
+            retained(&embedded, QueueId::Events).await,
+            expected,
+            "{quarter}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn the_running_time_of_an_idle_gateway_survives_a_kill() {
+    let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
+    let embedded = limited_with_one_message(directory.path(), &clock).await;
+    clock.advance(QueuePolicy::default().retention.saturating_sub(HOUR));
+    let (ask, (result, done)) = (WriteOperation::Tidy, tokio::sync::oneshot::channel());
+    let request = crate::WriteRequest { ask, result };
+    assert!(embedded.writer.send(request).await.is_ok());
+    // The writer drops the request when it takes it. It then saves the clock before it takes another request, which
+    // finds nothing left to save.
+    assert!(done.await.is_err());
+    embedded.ask(WriteOperation::Open).await.unwrap();
+
+    // A copy of the open database is what a kill leaves behind.
+    let killed = tempfile::tempdir().unwrap();
+    std::fs::create_dir(killed.path().join("segments")).unwrap();
+    for name in crate::snapshot::stored_files(directory.path()).unwrap() {
+        std::fs::copy(directory.path().join(&name), killed.path().join(&name)).unwrap();
+    }
+    clock.advance(2 * HOUR);
+    let restarted = open(killed.path(), &clock);
+    assert_eq!(retained(&restarted, QueueId::Events).await, 1);
+    clock.advance(HOUR);
+    assert_eq!(retained(&restarted, QueueId::Events).await, 0);
+}
+
+#[tokio::test]
+async fn retention_must_pass_on_the_wall_clock_and_in_running_time() {
+    let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
+    let kept = QueuePolicy::default().retention;
+    let embedded = limited_with_one_message(directory.path(), &clock).await;
+    clock.set_wall(NOON + millis(2 * kept));
+    assert_eq!(retained(&embedded, QueueId::Events).await, 1);
+    clock.advance(kept);
+    clock.set_wall(NOON + millis(kept) - 1);
+    assert_eq!(retained(&embedded, QueueId::Events).await, 1);
+    clock.set_wall(NOON + millis(kept));
+    assert_eq!(retained(&embedded, QueueId::Events).await, 0);
+}
+
+#[tokio::test]
+async fn a_run_without_limits_does_not_count_toward_retention() {
+    let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
+    drop(limited_with_one_message(directory.path(), &clock).await);
+    let policy = QueuePolicy {
+        is_consumed: false,
+        ..QueuePolicy::default()
+    };
+    let shared: SharedClock = Arc::<ManualClock>::clone(&clock);
+    let unlimited = Embedded::open_with(directory.path(), shared, Duration::ZERO, policy).unwrap();
+    clock.advance(2 * QueuePolicy::default().retention);
+    send(&unlimited, "new", "b").await;
+    drop(unlimited);
+    assert_eq!(
+        retained(&open(directory.path(), &clock), QueueId::Events).await,
+        2
+    );
+}
+
+#[tokio::test]
+async fn the_running_time_of_a_dead_letter_counts_from_its_move() {
+    let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
+    let kept = QueuePolicy::default().kept(QueueId::Dead);
+    let embedded = limited_with_one_message(directory.path(), &clock).await;
+    while !receive(&embedded, QueueId::Events).await.is_empty() {
+        clock.advance(HOUR);
+    }
+    clock.advance(kept.saturating_sub(HOUR));
+    drop(embedded);
+    clock.advance(kept);
+    let embedded = open(directory.path(), &clock);
+    assert_eq!(retained(&embedded, QueueId::Dead).await, 1);
+    clock.advance(HOUR);
+    assert_eq!(retained(&embedded, QueueId::Dead).await, 0);
+}
+
+#[tokio::test]
+async fn a_visibility_timeout_keeps_its_length_when_the_clock_is_set_back() {
+    for restarts in [false, true] {
+        let directory = tempfile::tempdir().unwrap();
+        let clock = ManualClock::at(NOON);
+        let mut embedded = open(directory.path(), &clock);
+        send(&embedded, "a1", "a").await;
+        assert_eq!(keys(&receive(&embedded, QueueId::Events).await), ["a1"]);
+        clock.set_wall(NOON - millis(HOUR));
+        if restarts {
+            drop(embedded);
+            embedded = open(directory.path(), &clock);
+        }
+        for seconds in [29, 1] {
+            assert!(receive(&embedded, QueueId::Events).await.is_empty());
+            clock.advance(Duration::from_secs(seconds));
+        }
+        assert_eq!(keys(&receive(&embedded, QueueId::Events).await), ["a1"]);
+    }
+}
+
+#[tokio::test]
+async fn a_large_body_is_in_use_until_its_dead_letter_is_deleted() {
+    let directory = tempfile::tempdir().unwrap();
+    let clock = ManualClock::at(NOON);
+    let embedded = open(directory.path(), &clock);
+    let context = r#"{"v":2,"object":{"size":9,"sha256":"digest","body_size":9}}"#;
+    let pointer = Message {
+        deduplication_id: "a1".into(),
+        group_id: "a".into(),
+        attributes: vec![
+            (attribute::HOOKGATE.into(), context.into()),
+            (attribute::PAYLOAD_SIZE.into(), "9".into()),
+        ],
+        body: "pointer".into(),
+    };
+    let lease = Deadline::start(&embedded.clock, Duration::from_secs(30));
+    embedded.send(&pointer, &lease).await.unwrap();
+    let mut scan = PointerScan::default();
+    for _ in 0..3 {
+        receive(&embedded, QueueId::Events).await;
+        assert_eq!(
+            scan.update(&embedded).unwrap(),
+            Some(["digest".into()].into())
+        );
+        clock.advance(Duration::from_secs(31));
+    }
+    let letter = receive(&embedded, QueueId::Dead).await.remove(0);
+    delete(&embedded, &letter).await.unwrap();
+    assert_eq!(scan.update(&embedded).unwrap(), Some([].into()));
+}

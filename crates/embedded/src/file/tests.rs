@@ -1,0 +1,127 @@
+//! Tests that a stored data directory of the current format still opens whole. Its fields are identified by position, so
+//! a harmless-looking change of a type would otherwise go unnoticed.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use hookgate_backend::queue::consume::{
+    Consume as _, QueueId, QueuePolicy, ReceiveRequest, ReceivedMessage,
+};
+use hookgate_backend::queue::{Browse as _, EventQueue, SendResult};
+use hookgate_backend::store::ClaimStore;
+use hookgate_backend::{AcceptRequest, AtomicAccept as _};
+use hookgate_process::clock::{Deadline, ManualClock};
+use tokio_util::sync::CancellationToken;
+
+use super::*;
+use crate::Embedded;
+use crate::snapshot::stored_files;
+use crate::tests::NOON;
+use crate::tests::{acceptance, bodies};
+
+const FIXTURE: &str = concat!(
+    env!("CARGO_MANIFEST_DIR"),
+    "/../../tests/compatibility/embedded-2"
+);
+const VISIBILITY: Duration = Duration::from_secs(30);
+
+fn open(directory: &Path, clock: &Arc<ManualClock>) -> Embedded {
+    let policy = QueuePolicy {
+        max_receives: 1,
+        ..QueuePolicy::default()
+    };
+    let clock = Arc::<ManualClock>::clone(clock);
+    Embedded::open_with(directory, clock, Duration::from_secs(300), policy).unwrap()
+}
+
+fn event(key: &str) -> AcceptRequest {
+    let mut request = acceptance(key, key, NOON);
+    let response = request.claim.response.as_mut().unwrap();
+    (response.status, response.headers) = (Some(204), vec![("x-key".into(), key.into())]);
+    request
+}
+
+async fn receive(embedded: &Embedded, queue: QueueId) -> ReceivedMessage {
+    let request = ReceiveRequest {
+        max: 1,
+        capacity: None,
+        visibility: VISIBILITY,
+        wait: Duration::ZERO,
+        attempt: None,
+        stop: CancellationToken::new(),
+    };
+    embedded.receive(queue, &request).await.unwrap().remove(0)
+}
+
+async fn send(embedded: &Embedded) -> SendResult {
+    let lease = Deadline::start(&embedded.clock, VISIBILITY);
+    EventQueue::send(embedded, &event("sent").message, &lease)
+        .await
+        .unwrap()
+}
+
+#[tokio::test]
+#[ignore = "writes the fixture of a new format version"]
+async fn record_the_fixture_of_a_new_format() {
+    let (directory, clock) = (Path::new(FIXTURE), ManualClock::at(NOON));
+    assert!(!directory.exists(), "a fixture is never regenerated");
+    let embedded = open(directory, &clock);
+    for key in ["dead", "deleted"] {
+        embedded.accept(event(key)).await.unwrap();
+    }
+    receive(&embedded, QueueId::Events).await;
+    clock.advance(VISIBILITY);
+    let deleted = receive(&embedded, QueueId::Events).await;
+    drop(embedded);
+
+    // The changes so far go into a checkpoint and a record file, and the rest stays in the log.
+    let mut opened = DataDirectory::lock(directory).unwrap().reopen().unwrap();
+    let index = crate::index::MessageIndex::of(QueuePolicy::default(), opened.queues, None, NOON);
+    let pending = opened
+        .log
+        .prepare_checkpoint(index.queued_messages(), |_| true);
+    opened.log.database.checkpoint(pending).unwrap();
+
+    let embedded = open(directory, &clock);
+    embedded
+        .delete(QueueId::Events, vec![deleted.handle])
+        .await
+        .unwrap();
+    embedded.accept(event("received")).await.unwrap();
+    receive(&embedded, QueueId::Events).await;
+    send(&embedded).await;
+    drop(embedded);
+    drop(open(directory, &clock));
+    for name in ["LOCK", "RESERVE"] {
+        fs::remove_file(directory.join(name)).unwrap();
+    }
+}
+
+#[tokio::test]
+async fn the_fixture_has_its_claims_messages_and_receive_states() {
+    let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON + 30_000));
+    fs::create_dir(directory.path().join(LOG)).unwrap();
+    for name in stored_files(Path::new(FIXTURE)).unwrap() {
+        fs::copy(Path::new(FIXTURE).join(&name), directory.path().join(&name)).unwrap();
+    }
+    let embedded = open(directory.path(), &clock);
+    for key in ["dead", "deleted", "received"] {
+        let found = ClaimStore::look(&embedded, key).await.unwrap().unwrap();
+        let mut expected = event(key).claim;
+        expected.token = found.token;
+        assert_eq!(found, expected);
+    }
+    assert_eq!(bodies(&embedded), ["received", "sent"]);
+    let held = embedded.list(0, 1).unwrap().remove(0);
+    assert_eq!(held.message, event("received").message);
+    assert_eq!(
+        (held.sequence, held.sent_at, held.receives, held.visible_at),
+        (4, NOON + 30_000, 1, NOON + 60_000)
+    );
+    let dead = receive(&embedded, QueueId::Dead).await;
+    assert_eq!(
+        (dead.held.message, dead.held.receives, dead.since),
+        (event("dead").message, 2, NOON + 30_000)
+    );
+    assert_eq!(send(&embedded).await, SendResult::Deduplicated);
+}

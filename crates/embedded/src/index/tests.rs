@@ -1,0 +1,243 @@
+use std::collections::BTreeSet;
+
+use super::message::GroupId;
+use super::*;
+use crate::tests::NOON;
+
+fn index() -> MessageIndex {
+    MessageIndex::new(QueuePolicy {
+        max_receives: 2,
+        ..QueuePolicy::default()
+    })
+}
+
+/// Returns an index with one message for each element of `groups`, numbered from 1.
+fn filled(groups: &[&str]) -> MessageIndex {
+    let mut index = index();
+    for (n, group) in groups.iter().enumerate() {
+        let entry = IndexEntry {
+            group: GroupId::named(group),
+            sent_at: NOON,
+            ..IndexEntry::default()
+        };
+        index.add(QueueId::Events, n as u64 + 1, entry);
+    }
+    index
+}
+
+fn pick(index: &mut MessageIndex, max: usize, now: u64) -> Vec<(u64, ReceiptHandle)> {
+    let picked = index.pick(QueueId::Events, (max, None), 1_000, None, now);
+    let handle = |(sequence, entry): (u64, MessageState)| {
+        let handle = ReceiptHandle {
+            queue: QueueId::Events,
+            sequence,
+            nonce: entry.receive.nonce,
+        };
+        (sequence, handle)
+    };
+    picked.given.into_iter().map(handle).collect()
+}
+
+/// Returns whether the message was still in the queue.
+fn delete(index: &mut MessageIndex, handle: ReceiptHandle, now: u64) -> Result<bool, HandleError> {
+    index.delete(handle, now).map(|state| state.is_some())
+}
+
+fn sequences(picked: &[(u64, ReceiptHandle)]) -> Vec<u64> {
+    picked.iter().map(|(sequence, _)| *sequence).collect()
+}
+
+#[test]
+fn a_group_with_a_message_in_flight_gives_out_nothing_and_the_others_do() {
+    let mut index = filled(&["a", "b", "a", "b", "a"]);
+    let first = pick(&mut index, 2, NOON);
+    assert_eq!(sequences(&first), [1, 3], "as many of one group as fit");
+    assert_eq!(sequences(&pick(&mut index, 10, NOON)), [2, 4]);
+    assert!(pick(&mut index, 10, NOON).is_empty());
+    assert_eq!(delete(&mut index, first[0].1, NOON), Ok(true));
+    assert!(pick(&mut index, 10, NOON).is_empty(), "3 is in flight");
+    assert_eq!(delete(&mut index, first[1].1, NOON), Ok(true));
+    assert_eq!(sequences(&pick(&mut index, 10, NOON)), [5]);
+}
+
+#[test]
+fn what_comes_back_comes_in_its_order() {
+    let mut index = filled(&["a", "a", "a"]);
+    let taken = pick(&mut index, 2, NOON);
+    assert!(index.hide(taken[1].1, 0, NOON).is_ok());
+    assert!(pick(&mut index, 10, NOON).is_empty(), "1 is in flight");
+    assert_eq!(sequences(&pick(&mut index, 10, NOON + 1_000)), [1, 2, 3]);
+}
+
+#[test]
+fn a_handle_ends_with_its_visibility_and_with_the_next_receive() {
+    let mut index = filled(&["a"]);
+    let first = pick(&mut index, 1, NOON)[0].1;
+    let late = NOON + 1_000;
+    assert_eq!(delete(&mut index, first, late), Err(HandleError::Expired));
+    let second = pick(&mut index, 1, late)[0].1;
+    assert_eq!(delete(&mut index, first, late), Err(HandleError::Expired));
+    assert_eq!(
+        index.hide(first, 10, late).map(drop),
+        Err(HandleError::Expired)
+    );
+    assert_eq!(delete(&mut index, second, late), Ok(true));
+    assert_eq!(
+        delete(&mut index, second, late),
+        Ok(false),
+        "it is gone already"
+    );
+}
+
+#[test]
+fn nothing_is_hidden_for_more_than_twelve_hours_in_all() {
+    let mut index = filled(&["a"]);
+    let handle = pick(&mut index, 1, NOON)[0].1;
+    let most = millis(MOST_HIDDEN);
+    assert!(index.hide(handle, most, NOON).is_ok());
+    let refused = index.hide(handle, most, NOON + 1).map(drop);
+    assert_eq!(refused, Err(HandleError::TooLong));
+}
+
+#[test]
+fn what_was_received_too_often_is_dead_and_the_next_of_its_group_follows() {
+    let mut index = filled(&["a", "a"]);
+    for n in 0..2 {
+        let now = NOON + n * 1_000;
+        assert_eq!(sequences(&pick(&mut index, 1, now)), [1]);
+    }
+    let picked = index.pick(QueueId::Events, (1, None), 1_000, None, NOON + 2_000);
+    let dead: Vec<u64> = picked.dead.iter().map(|(sequence, _)| *sequence).collect();
+    let given: Vec<u64> = picked.given.iter().map(|(sequence, _)| *sequence).collect();
+    assert_eq!((dead, given), (vec![1], vec![2]));
+}
+
+#[test]
+fn an_attempt_asked_again_is_given_the_same_while_nothing_changed() {
+    let mut index = filled(&["a", "b"]);
+    let asked = |index: &mut MessageIndex, now| {
+        let picked = index.pick(QueueId::Events, (1, None), 1_000, Some("try"), now);
+        let given = picked.given.into_iter();
+        given
+            .map(|(sequence, entry)| {
+                (
+                    sequence,
+                    entry.receive.nonce,
+                    entry.receive.receives,
+                    entry.receive.hidden_until,
+                )
+            })
+            .collect::<Vec<_>>()
+    };
+    let first = asked(&mut index, NOON);
+    let again = asked(&mut index, NOON + 500);
+    assert_eq!(again[0].1, first[0].1, "the same handle");
+    assert_eq!((again[0].2, again[0].3), (1, NOON + 1_500));
+    let handle = ReceiptHandle {
+        queue: QueueId::Events,
+        sequence: first[0].0,
+        nonce: first[0].1,
+    };
+    assert_eq!(delete(&mut index, handle, NOON + 500), Ok(true));
+    assert_eq!(asked(&mut index, NOON + 500)[0].0, 2, "another receive");
+}
+
+#[test]
+fn retention_takes_what_nobody_holds_from_the_front() {
+    let mut index = filled(&["a", "b"]);
+    let kept = millis(QueuePolicy::default().retention);
+    let early = index.expire(QueueId::Events, 10, NOON + 2 * kept);
+    assert!(early.is_empty(), "nobody consumes yet: {early:?}");
+    index.begin_limits(1);
+    index.tick(Duration::from_millis(kept));
+    let handle = pick(&mut index, 1, NOON + kept - 1)[0].1;
+    let early = index.expire(QueueId::Events, 10, NOON + kept - 1);
+    assert!(early.is_empty(), "{early:?}");
+    assert_eq!(index.expire(QueueId::Events, 10, NOON + kept), [2]);
+    assert_eq!(delete(&mut index, handle, NOON + kept), Ok(true));
+    let state = index.state(QueueId::Events, NOON + kept);
+    assert_eq!(state, QueueState::default());
+}
+
+#[test]
+fn a_queue_is_purged_once_a_minute() {
+    let mut index = filled(&["a", "a"]);
+    pick(&mut index, 1, NOON);
+    assert!(index.may_purge(QueueId::Events, NOON));
+    assert!(!index.may_purge(QueueId::Events, NOON + 59_999));
+    assert!(index.may_purge(QueueId::Events, NOON + 60_000));
+    let purged = index.purge(QueueId::Events, 2, 10);
+    assert!(matches!(purged[..], [(1, _)]), "{purged:?}");
+    assert_eq!(index.state(QueueId::Events, NOON).depth.total(), 1);
+}
+
+#[test]
+fn on_a_full_disk_a_message_is_given_out_again_instead_of_being_moved() {
+    let mut index = filled(&["a", "a"]);
+    index.is_disk_full = true;
+    for n in 0..3 {
+        assert_eq!(sequences(&pick(&mut index, 1, NOON + n * 1_000)), [1]);
+    }
+    index.is_disk_full = false;
+    let picked = index.pick(QueueId::Events, (1, None), 1_000, None, NOON + 3_000);
+    assert_eq!((picked.dead[0].0, picked.given[0].0), (1, 2));
+}
+
+#[test]
+fn a_consumers_capacity_is_shared_equally_between_the_groups() {
+    for (capacity, expected) in [
+        (1, &[1, 2][..]),
+        (4, &[1, 3, 2, 4]),
+        (100, &[1, 3, 5, 2, 4, 6]),
+    ] {
+        let mut index = filled(&["a", "b", "a", "b", "a", "b"]);
+        let picked = index.pick(QueueId::Events, (10, Some(capacity)), 1_000, None, NOON);
+        let given: Vec<_> = picked.given.iter().map(|(sequence, _)| *sequence).collect();
+        assert_eq!(given, expected, "{capacity}");
+        assert!(
+            pick(&mut index, 10, NOON).is_empty(),
+            "both groups have a message in flight"
+        );
+    }
+}
+
+#[test]
+fn tenants_take_turns_however_many_messages_each_has() {
+    let (mut index, [big, small, tiny]) = (index(), ["big", "small", "tiny"].map(TenantId::named));
+    let tenants = [[big; 100].as_slice(), &[small, small, tiny]].concat();
+    for (sequence, tenant) in (0..).zip(&tenants) {
+        let entry = IndexEntry {
+            group: GroupId::named(&sequence.to_string()),
+            tenant: *tenant,
+            ..IndexEntry::default()
+        };
+        index.add(QueueId::Events, sequence, entry);
+    }
+    let mut picked: Vec<_> = (0..6).flat_map(|_| pick(&mut index, 1, NOON)).collect();
+    picked.sort_by_key(|(sequence, _)| *sequence);
+    assert_eq!(sequences(&picked), [0, 1, 2, 100, 101, 102]);
+    assert_eq!(delete(&mut index, picked[5].1, NOON), Ok(true));
+    let depths: BTreeSet<_> = index.depth_by_tenant().into_iter().collect();
+    assert_eq!(depths, [(big, 100), (small, 2)].into());
+    // Messages from before the limits began do not count.
+    index.begin_limits(u64::MAX);
+    assert_eq!(index.depth_by_tenant(), []);
+}
+
+#[test]
+fn checking_for_messages_uses_up_no_turn() {
+    let mut index = index();
+    for (sequence, tenant) in (0..).zip([["big"; 50].as_slice(), &["small"; 20]].concat()) {
+        let entry = IndexEntry {
+            group: GroupId::named(&sequence.to_string()),
+            tenant: TenantId::named(tenant),
+            ..IndexEntry::default()
+        };
+        index.add(QueueId::Events, sequence, entry);
+    }
+    let picked = (0..8).flat_map(|_| {
+        assert!(index.is_ready(QueueId::Events, None, NOON).0);
+        pick(&mut index, 1, NOON)
+    });
+    assert_eq!(picked.filter(|(sequence, _)| *sequence < 50).count(), 2);
+}

@@ -1,0 +1,112 @@
+//! Chooses the message group that a receive takes next, so that the tenants share the consumers fairly.
+//!
+//! The turns alternate between two rules. Round robin guarantees every tenant a share. That share is small while many
+//! tenants send bursts, so every second turn goes to the tenant with the fewest receivable groups.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use hookgate_backend::queue::TenantId;
+
+use super::map::{lowest, split};
+
+/// The groups that have a receivable message. Each is identified by the sequence number of the first such message.
+#[derive(Default)]
+pub(super) struct ReadyGroups {
+    /// The sequence numbers of each tenant, as bitmaps that are not empty.
+    groups: BTreeMap<(TenantId, u64), u64>,
+    /// The number of groups of each tenant that has any.
+    counts: BTreeMap<TenantId, usize>,
+    by_count: BTreeSet<(usize, TenantId)>,
+    /// The tenant that round robin has served last.
+    served: TenantId,
+    was_round_robin: bool,
+}
+
+impl ReadyGroups {
+    /// Adds a group, unless it is present.
+    pub fn insert(&mut self, tenant: TenantId, first: u64) {
+        let (number, bit) = split(first);
+        let bits = self.groups.entry((tenant, number)).or_default();
+        if *bits & bit == 0 {
+            *bits |= bit;
+            self.recount(tenant, 1);
+        }
+    }
+
+    /// Removes a group, if it is present.
+    pub fn remove(&mut self, tenant: TenantId, first: u64) {
+        let (number, bit) = split(first);
+        match self.groups.get_mut(&(tenant, number)) {
+            Some(bits) if *bits == bit => drop(self.groups.remove(&(tenant, number))),
+            Some(bits) if *bits & bit != 0 => *bits &= !bit,
+            _ => return,
+        }
+        self.recount(tenant, -1);
+    }
+
+    fn recount(&mut self, tenant: TenantId, change: isize) {
+        let count = self.counts.entry(tenant).or_default();
+        self.by_count.remove(&(*count, tenant));
+        *count = count.saturating_add_signed(change);
+        match *count {
+            0 => drop(self.counts.remove(&tenant)),
+            count => drop(self.by_count.insert((count, tenant))),
+        }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.groups.is_empty()
+    }
+
+    /// Returns the oldest group of the tenant whose turn it is, and ends that turn.
+    pub fn take_turn(&mut self) -> Option<u64> {
+        let (_, shortest) = *self.by_count.first()?;
+        self.was_round_robin = !self.was_round_robin;
+        if !self.was_round_robin {
+            let ((_, number), bits) = self.groups.range((shortest, 0)..).next()?;
+            return Some(lowest(*number, *bits));
+        }
+        let mut later = self.groups.range((self.served, u64::MAX)..);
+        let ((tenant, number), bits) = later.next().or(self.groups.first_key_value())?;
+        self.served = *tenant;
+        Some(lowest(*number, *bits))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Gives each tenant its number of groups, and returns the indexes of the tenants that the first turns serve.
+    fn served(groups: &[u64], turns: usize) -> Vec<usize> {
+        let tenant = |index: usize| TenantId::named(&index.to_string());
+        let (mut ready, mut owners) = (ReadyGroups::default(), Vec::new());
+        for (index, count) in groups.iter().enumerate() {
+            for _ in 0..*count {
+                ready.insert(tenant(index), owners.len() as u64);
+                owners.push(index);
+            }
+        }
+        let take = || {
+            let first = ready.take_turn()?;
+            let index = owners[usize::try_from(first).unwrap()];
+            ready.remove(tenant(index), first);
+            Some(index)
+        };
+        std::iter::from_fn(take).take(turns).collect()
+    }
+
+    #[test]
+    fn a_tenant_with_few_groups_gets_every_second_turn_among_many_bursts() {
+        let groups = [[10].as_slice(), &[100; 100]].concat();
+        let turns = served(&groups, 20);
+        assert_eq!(turns.iter().filter(|tenant| **tenant == 0).count(), 10);
+    }
+
+    #[test]
+    fn the_largest_tenant_is_served_while_smaller_ones_have_groups() {
+        let turns = served(&[1000, 50, 50, 50, 50], 100);
+        assert_eq!(turns.iter().filter(|tenant| **tenant == 0).count(), 10);
+        assert_eq!(served(&[3, 1, 2], 100).len(), 6);
+    }
+}

@@ -1,0 +1,384 @@
+//! The embedded claim store and queue.
+//!
+//! One database holds both claims and messages, so an event is accepted in a single durable transaction. The
+//! database can also be used as only a claim store or only a queue.
+//!
+//! A single writer thread commits all pending acceptances, settlements and sends as one batch (group commit). Claims
+//! that are being processed exist only in memory. This is safe because the file lock keeps a second process from
+//! opening the database. When the database is used only as a claim store, killing the process between send and settle
+//! therefore loses the claim. The queue then deduplicates a retry within its deduplication window, but a later retry
+//! produces a second message without the `possible-duplicate` flag.
+//!
+//! The module `storage` has the files, `recovery` reads them at startup, and `index` tracks the queued messages in memory.
+
+mod batch;
+mod browse;
+mod consume;
+mod error;
+mod file;
+mod format1;
+pub mod identity;
+mod index;
+mod lock;
+pub mod loss;
+mod migration;
+pub mod pointers;
+mod processing;
+mod progress;
+mod record;
+mod recovery;
+mod redrive;
+pub mod repair;
+mod reserve;
+mod retention;
+mod sequence;
+pub mod snapshot;
+mod storage;
+mod writer;
+
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::thread::JoinHandle;
+use std::time::Duration;
+
+use arc_swap::ArcSwapOption;
+use consume::SharedQueues;
+pub use error::DatabaseOpenError;
+use file::DataDirectory;
+pub use file::{needs_migration, try_directory};
+use hookgate_backend::delivery::{EventKey, Message};
+use hookgate_backend::inspect::{Inspect, Inspection, QueueFacts};
+use hookgate_backend::queue::consume::QueuePolicy;
+use hookgate_backend::queue::{EventQueue, QueueError, SendResult};
+use hookgate_backend::store::{
+    Claim, ClaimRequest, ClaimResult, ClaimStore, ClaimToken, Release, ReopenRequest, Replication,
+    Settlement, StoreError,
+};
+use hookgate_backend::{AcceptRequest, AcceptResult, AtomicAccept};
+use hookgate_process::clock::{Deadline, SharedClock, millis};
+use processing::InFlightClaims;
+use record::{RecordError, claim_key, decode_claim};
+use redrive::MoveTasks;
+use reserve::{DiskReserve, lacks_room};
+pub use sequence::last_sequence;
+use storage::database::Database;
+use tokio::sync::{mpsc, oneshot};
+use writer::{Writer, WriterContext};
+
+const LOG_TARGET: &str = "hookgate::embedded";
+
+/// The capacity of the channel to the writer thread. When it is full, callers wait in their own tasks.
+const WAITING: usize = 1024;
+
+/// The name that identifies the embedded queue in claim records.
+pub const QUEUE_NAME: &str = "embedded";
+
+/// The shared database handle, which is empty while the database is closed. The writer closes the database after a
+/// failed commit and reopens it later.
+type SharedDatabase = Arc<ArcSwapOption<Database>>;
+
+/// The embedded claim store and queue.
+pub struct Embedded {
+    database: SharedDatabase,
+    processing: Arc<InFlightClaims>,
+    queues: Arc<SharedQueues>,
+    moves: Arc<MoveTasks>,
+    clock: SharedClock,
+    writer: mpsc::Sender<WriteRequest>,
+    thread: Option<JoinHandle<()>>,
+}
+
+/// An operation for the writer thread, and the channel for its result.
+struct WriteRequest {
+    ask: WriteOperation,
+    result: oneshot::Sender<Result<WriteResult, StoreError>>,
+}
+
+/// An operation that the writer thread performs.
+enum WriteOperation {
+    Accept(Box<AcceptRequest>),
+    Settle(Box<Settlement>),
+    Forget(String, ReopenRequest),
+    /// Enqueues a message, unless the lease has expired.
+    Send(Message, Deadline),
+    /// Makes the sequence numbers of new messages higher than this one.
+    ContinueAfter(u64),
+    /// Reopens the database if it was closed after an error.
+    Open,
+    /// Performs an operation for a consumer.
+    Consume(consume::ConsumeOperation),
+    /// Saves the retention clock and frees disk space, if either is due.
+    Tidy,
+}
+
+impl WriteOperation {
+    /// Returns about how much disk space this operation's new message needs, or 0 if it adds no message.
+    fn disk_space(&self) -> u64 {
+        /// A generous allowance for the attributes and the claim.
+        const OVERHEAD: u64 = 4 << 10;
+        match self {
+            Self::Accept(accept) => accept.message.body.len() as u64 + OVERHEAD,
+            Self::Send(message, _) => message.body.len() as u64 + OVERHEAD,
+            Self::Settle(_)
+            | Self::Forget(..)
+            | Self::ContinueAfter(_)
+            | Self::Open
+            | Self::Consume(_)
+            | Self::Tidy => 0,
+        }
+    }
+}
+
+/// The result of a write operation, which is returned only after the commit.
+enum WriteResult {
+    Accepted(AcceptResult),
+    Settled,
+    Forgotten(bool),
+    Sent(SendResult),
+    LeaseEnded,
+    /// Nothing was written because the disk is full. The writer converts this into [`StoreError::Refused`].
+    DiskFull,
+    Opened,
+    Consumed(consume::ConsumeResult),
+}
+
+impl Embedded {
+    /// Opens the database in `directory`, or creates it if the directory has never held one.
+    ///
+    /// All files are checked, and damage causes an error instead of silent data loss. `window` is the deduplication
+    /// window: how long the queue remembers a deduplication id independently of its claim.
+    pub fn open(
+        directory: &Path,
+        clock: SharedClock,
+        window: Duration,
+    ) -> Result<Self, DatabaseOpenError> {
+        Self::open_with(directory, clock, window, QueuePolicy::default())
+    }
+
+    /// Like [`Self::open`], but with the given queue policy instead of the default.
+    pub fn open_with(
+        directory: &Path,
+        clock: SharedClock,
+        window: Duration,
+        policy: QueuePolicy,
+    ) -> Result<Self, DatabaseOpenError> {
+        let (locked, window) = (DataDirectory::lock(directory)?, millis(window));
+        let needs_space = |error: &DatabaseOpenError| match error {
+            DatabaseOpenError::Io { reason, .. } => lacks_room(reason),
+            other => matches!(other, DatabaseOpenError::NoSpaceToMigrate(_)),
+        };
+        let opened = match locked.open(window) {
+            Err(error) if needs_space(&error) && DiskReserve::remove(directory) => {
+                locked.open(window)?
+            }
+            opened => opened?,
+        };
+        let reserve = policy
+            .is_consumed
+            .then(|| DiskReserve::open(directory))
+            .transpose();
+        let reserve = reserve.unwrap_or_else(|error| {
+            tracing::warn!(target: LOG_TARGET, %error, "disk space could not be reserved: a full disk will stop consumers too");
+            None
+        });
+        let (writer, requests) = mpsc::channel(WAITING);
+        let context = WriterContext {
+            database: Arc::default(),
+            processing: Arc::new(InFlightClaims::new(window)),
+            queues: Arc::new(SharedQueues::new(policy)),
+            clock: Arc::clone(&clock),
+            window,
+            reserve,
+            directory: locked,
+        };
+        Ok(Self {
+            database: Arc::clone(&context.database),
+            processing: Arc::clone(&context.processing),
+            queues: Arc::clone(&context.queues),
+            moves: Arc::default(),
+            clock,
+            writer,
+            thread: Some(Writer::new(context, opened).start(requests)),
+        })
+    }
+
+    /// Asks the writer to save the retention clock and to free disk space if either is due, without waiting for it. Call
+    /// this every few seconds.
+    pub fn tidy(&self) {
+        let (ask, (result, _)) = (WriteOperation::Tidy, oneshot::channel());
+        // If the channel is full, the writer is busy, and then does this by itself.
+        let _ = self.writer.try_send(WriteRequest { ask, result });
+    }
+
+    /// Makes the sequence numbers of new messages higher than `sequence`.
+    pub async fn continue_after(&self, sequence: u64) -> Result<(), StoreError> {
+        if self.database().await?.end().counters.next <= sequence {
+            self.ask(WriteOperation::ContinueAfter(sequence)).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns the size of the database's files, and the number of failed attempts to free space.
+    pub fn storage_figures(&self) -> (u64, u64) {
+        let queues = &self.queues;
+        (
+            queues.stored_bytes.load(Relaxed),
+            queues.maintenance_failures.load(Relaxed),
+        )
+    }
+
+    async fn ask(&self, ask: WriteOperation) -> Result<WriteResult, StoreError> {
+        let (result, answer) = oneshot::channel();
+        let request = WriteRequest { ask, result };
+        self.writer.send(request).await.map_err(|_| ended())?;
+        answer.await.map_err(|_| ended())?
+    }
+
+    /// Returns the database handle. Waits for the writer if the database was closed after an error.
+    async fn database(&self) -> Result<Arc<Database>, StoreError> {
+        loop {
+            if let Some(database) = self.database.load_full() {
+                return Ok(database);
+            }
+            self.ask(WriteOperation::Open).await?;
+        }
+    }
+}
+
+fn ended() -> StoreError {
+    StoreError::Ambiguous("the database writer thread has stopped".into())
+}
+
+/// This conversion is for errors from reading, or from before a request reaches the writer, when nothing has changed. A
+/// failed commit is ambiguous and must not use it.
+impl From<RecordError> for StoreError {
+    fn from(error: RecordError) -> Self {
+        Self::Refused(error.to_string())
+    }
+}
+
+fn read_claim(database: &Database, key: &str) -> Result<Option<Claim>, StoreError> {
+    let found = database
+        .records
+        .get(&claim_key(key))
+        .map_err(RecordError::from)?;
+    Ok(found
+        .as_ref()
+        .map(decode_claim)
+        .transpose()
+        .map_err(RecordError::from)?)
+}
+
+/// Waits for the writer thread to exit, which unlocks the directory.
+impl Drop for Embedded {
+    fn drop(&mut self) {
+        let (closed, _) = mpsc::channel(1);
+        drop(std::mem::replace(&mut self.writer, closed));
+        // The result can be ignored, because a panic in the writer aborts the process.
+        let _ = self.thread.take().map(JoinHandle::join);
+    }
+}
+
+impl AtomicAccept for Embedded {
+    async fn accept(&self, acceptance: AcceptRequest) -> Result<AcceptResult, StoreError> {
+        let ask = WriteOperation::Accept(Box::new(acceptance));
+        match self.ask(ask).await? {
+            WriteResult::Accepted(accepted) => Ok(accepted),
+            _ => Err(ended()),
+        }
+    }
+
+    async fn forget(&self, key: &str, asked: &ReopenRequest) -> Result<bool, StoreError> {
+        ClaimStore::forget(self, key, asked).await
+    }
+
+    async fn look(&self, key: &str) -> Result<Option<Claim>, StoreError> {
+        ClaimStore::look(self, key).await
+    }
+
+    fn queue_name(&self) -> &str {
+        QUEUE_NAME
+    }
+}
+
+impl Inspect for Embedded {
+    /// Reports the queue's limits; there is no limit on message size. There are no findings, because any problem with
+    /// the file was reported when it was opened.
+    async fn inspect(&self) -> Inspection {
+        Inspection {
+            findings: Vec::new(),
+            // If retention never takes effect, messages never expire, so there is no retention period for the claim TTL
+            // to exceed.
+            queue: self.queues.policy.limited().map(|retention| QueueFacts {
+                retention,
+                max_message: usize::MAX,
+            }),
+        }
+    }
+}
+
+impl ClaimStore for Embedded {
+    async fn claim(&self, request: &ClaimRequest) -> Result<ClaimResult, StoreError> {
+        let (database, now) = (self.database().await?, self.clock.wall_ms());
+        self.processing
+            .claim(request, now, || read_claim(&database, &request.key))
+    }
+
+    async fn settle(&self, settlement: &Settlement) -> Result<Replication, StoreError> {
+        let ask = WriteOperation::Settle(Box::new(settlement.clone()));
+        match self.ask(ask).await? {
+            WriteResult::Settled => Ok(Replication::Safely),
+            _ => Err(ended()),
+        }
+    }
+
+    async fn release(&self, key: &str, token: ClaimToken, how: Release) -> Result<(), StoreError> {
+        self.processing.release(key, token, how);
+        Ok(())
+    }
+
+    async fn forget(&self, key: &str, asked: &ReopenRequest) -> Result<bool, StoreError> {
+        match self
+            .ask(WriteOperation::Forget(key.to_owned(), asked.clone()))
+            .await?
+        {
+            WriteResult::Forgotten(forgotten) => Ok(forgotten),
+            _ => Err(ended()),
+        }
+    }
+
+    async fn look(&self, key: &str) -> Result<Option<Claim>, StoreError> {
+        let (database, now) = (self.database().await?, self.clock.wall_ms());
+        self.processing
+            .look(key, now, || read_claim(&database, key))
+    }
+
+    fn search(&self, event: &EventKey) -> Result<Option<Vec<String>>, StoreError> {
+        let found = self.ids_with_content(event);
+        found
+            .map(Some)
+            .map_err(|error| StoreError::Refused(error.to_string()))
+    }
+}
+
+impl EventQueue for Embedded {
+    async fn send(&self, message: &Message, lease: &Deadline) -> Result<SendResult, QueueError> {
+        let ask = WriteOperation::Send(message.clone(), lease.clone());
+        match self.ask(ask).await {
+            Ok(WriteResult::Sent(sent)) => Ok(sent),
+            Ok(WriteResult::LeaseEnded) => Err(QueueError::LeaseEnded),
+            Ok(_) => Err(QueueError::Ambiguous(ended().to_string())),
+            Err(StoreError::Refused(reason)) => Err(QueueError::Refused(reason)),
+            Err(StoreError::Busy(reason)) => Err(QueueError::Busy(reason)),
+            Err(StoreError::Ambiguous(reason)) => Err(QueueError::Ambiguous(reason)),
+        }
+    }
+
+    fn name(&self) -> &str {
+        QUEUE_NAME
+    }
+}
+
+#[cfg(test)]
+mod tests;

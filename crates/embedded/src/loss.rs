@@ -1,0 +1,47 @@
+//! Replaces a database whose files are missing with an empty one.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use hookgate_process::directory::create_private_directory;
+
+use super::error::DatabaseOpenError;
+use super::file::{DataDirectory, Format, IDENTITY, LOG, MARKER};
+use super::format1::DATABASE;
+use super::identity::QueueIdentity;
+use super::sequence::MARK;
+use super::storage::error::FileError;
+
+/// Returns whether `directory` has no trace of a database.
+pub fn is_unused(directory: &Path) -> bool {
+    matches!(Format::of(directory), Ok(None))
+}
+
+/// Makes sure that `directory` has a database that can be opened. If files are missing, moves the others to a new
+/// subdirectory, and returns its path. Any other damage is an error. `window` is the deduplication window in milliseconds.
+pub fn recreate_if_lost(
+    directory: &Path,
+    window: u64,
+) -> Result<Option<PathBuf>, DatabaseOpenError> {
+    let locked = DataDirectory::lock(directory)?;
+    match locked.open(window) {
+        Err(DatabaseOpenError::Missing { .. }) => {}
+        opened => return opened.map(|_| None),
+    }
+    let recorded = QueueIdentity::stored(directory);
+    let remains = directory.join(format!("lost-{:08x}", fastrand::u32(..)));
+    create_private_directory(&remains).map_err(FileError::at(&remains))?;
+    // The marker moves last, so that the database still counts as lost after an interruption.
+    for name in [LOG, DATABASE, MARK, IDENTITY, MARKER] {
+        let path = directory.join(name);
+        if path.exists() {
+            fs::rename(&path, remains.join(name)).map_err(FileError::at(&path))?;
+        }
+    }
+    locked.open(window)?;
+    // The loss of another store must still be noticed.
+    if let Some(recorded) = recorded {
+        QueueIdentity::update(directory, |identity| *identity = recorded)?;
+    }
+    Ok(Some(remains))
+}

@@ -1,0 +1,263 @@
+//! Tests what the files yield after power failures, checkpoints and merges.
+
+use std::fs;
+use std::sync::atomic::AtomicBool;
+
+use tempfile::TempDir;
+
+use super::*;
+use crate::record::claim_key;
+use crate::storage::checkpoint::QueuedMessages;
+use crate::storage::records::merge;
+use crate::storage::records::record::RecordValue;
+
+/// The smallest unit that a disk writes.
+const SECTOR: usize = 512;
+
+fn new_log() -> (TempDir, Log) {
+    let directory = tempfile::tempdir().unwrap();
+    create(directory.path()).unwrap();
+    let log = reopen(directory.path());
+    (directory, log)
+}
+
+fn reopen(directory: &Path) -> Log {
+    RecoveredDatabase::read(directory)
+        .unwrap()
+        .resume()
+        .unwrap()
+        .0
+}
+
+fn put(log: &mut Log, key: &str, bytes: &[u8], keep_until: u64) {
+    let bytes = bytes.to_vec();
+    log.put(claim_key(key), RecordValue { keep_until, bytes });
+}
+
+fn commit(log: &mut Log, keys: &[&str]) {
+    log.begin().unwrap();
+    for key in keys {
+        put(log, key, &[7; 1000], u64::MAX);
+    }
+    log.commit().unwrap();
+}
+
+fn keys(records: &Records) -> Vec<String> {
+    let mut scan = records.scan();
+    let mut keys: Vec<String> = std::iter::from_fn(|| scan.read().unwrap())
+        .map(|(key, _)| key.name.into())
+        .collect();
+    keys.sort();
+    keys
+}
+
+fn checkpoint(log: &mut Log) {
+    let pending = log.prepare_checkpoint(QueuedMessages::default(), |_| false);
+    log.database.checkpoint(pending).unwrap();
+}
+
+/// Returns the segment before and after a commit of `b1` to `b3` that follows one of `a`, and the start of that commit.
+fn two_commits(log: &mut Log) -> (Vec<u8>, Vec<u8>, usize) {
+    let read = |log: &Log| {
+        let mut bytes = fs::read(log.database.layout.path(DataFile::Segment(0))).unwrap();
+        bytes.truncate(log.end().offset.try_into().unwrap());
+        bytes
+    };
+    commit(log, &["a"]);
+    let mut before = read(log);
+    commit(log, &["b1", "b2", "b3"]);
+    let (after, start) = (read(log), before.len());
+    before.resize(after.len(), 0);
+    (before, after, start)
+}
+
+#[test]
+fn a_commit_counts_only_if_all_of_its_sectors_were_written_in_whatever_order() {
+    let (directory, mut log) = new_log();
+    let (before, after, start) = two_commits(&mut log);
+    let path = log.database.layout.path(DataFile::Segment(0));
+    drop(log);
+    let sectors = after.len().div_ceil(SECTOR) - start / SECTOR;
+    assert!(sectors >= 6, "{sectors}");
+    for written in 0..1_u32 << sectors {
+        let pieces = before.chunks(SECTOR).zip(after.chunks(SECTOR)).enumerate();
+        let pieces = pieces.map(|(at, (old, new))| match at.checked_sub(start / SECTOR) {
+            Some(sector) if written & (1 << sector) != 0 => new,
+            _ => old,
+        });
+        let torn = pieces.collect::<Vec<_>>().concat();
+        fs::write(&path, &torn).unwrap();
+        // The next commit overwrites the start of the torn one, whose rest must not come back.
+        commit(&mut reopen(directory.path()), &["c1"]);
+        let expected: &[&str] = if torn == after {
+            &["a", "b1", "b2", "b3", "c1"]
+        } else {
+            &["a", "c1"]
+        };
+        assert_eq!(
+            keys(&reopen(directory.path()).database.records),
+            expected,
+            "{written:b}"
+        );
+    }
+}
+
+#[test]
+fn a_commit_that_ends_early_or_in_garbage_is_discarded() {
+    let (directory, mut log) = new_log();
+    let (_, after, start) = two_commits(&mut log);
+    let (path, mut random) = (
+        log.database.layout.path(DataFile::Segment(0)),
+        fastrand::Rng::with_seed(1),
+    );
+    for end in (start..after.len() - 4).step_by(13) {
+        let mut garbled = after.clone();
+        random.fill(&mut garbled[end..]);
+        for torn in [&after[..end], &garbled] {
+            fs::write(&path, torn).unwrap();
+            assert_eq!(
+                keys(&RecoveredDatabase::read(directory.path()).unwrap().records),
+                ["a"],
+                "{end}"
+            );
+        }
+    }
+}
+
+#[test]
+fn valid_frames_from_another_place_or_database_are_not_replayed() {
+    let ((directory, mut log), (_other, mut other)) = (new_log(), new_log());
+    let ((_, own, start), (_, foreign, _)) = (two_commits(&mut log), two_commits(&mut other));
+    for tail in [&foreign[start..], &own[..start], &own[start + 1..]] {
+        let path = log.database.layout.path(DataFile::Segment(0));
+        fs::write(path, [&own[..start], tail].concat()).unwrap();
+        assert_eq!(
+            keys(&RecoveredDatabase::read(directory.path()).unwrap().records),
+            ["a"]
+        );
+    }
+}
+
+#[test]
+fn a_segment_that_is_missing_or_shortened_before_a_later_one_is_an_error() {
+    let (directory, mut log) = new_log();
+    log.segment_size = 1500;
+    for key in ["a", "b", "c", "d", "e"] {
+        commit(&mut log, &[key]);
+    }
+    let path = log.database.layout.path(DataFile::Segment(1));
+    let whole = fs::read(&path).unwrap();
+    assert_eq!(log.end().segment, 2);
+    // Half of the segment is exactly its first commit.
+    for length in [0, 100, whole.len() / 2, whole.len() - 1] {
+        fs::write(&path, &whole[..length]).unwrap();
+        assert!(
+            RecoveredDatabase::read(directory.path()).is_err(),
+            "{length}"
+        );
+    }
+    fs::remove_file(&path).unwrap();
+    assert!(RecoveredDatabase::read(directory.path()).is_err());
+}
+
+#[test]
+fn damage_to_a_record_file_or_the_checkpoint_is_an_error() {
+    let (directory, mut log) = new_log();
+    commit(&mut log, &["a", "b"]);
+    checkpoint(&mut log);
+    for path in [
+        log.database.layout.path(DataFile::Records(0)),
+        directory.path().join(CHECKPOINT),
+    ] {
+        let whole = fs::read(&path).unwrap();
+        for at in 0..whole.len() {
+            let mut damaged = whole.clone();
+            damaged[at] ^= 1;
+            for damaged in [&damaged, &whole[..at]] {
+                fs::write(&path, damaged).unwrap();
+                assert!(RecoveredDatabase::read(directory.path()).is_err(), "{at}");
+            }
+        }
+        fs::write(&path, whole).unwrap();
+    }
+}
+
+#[test]
+fn records_behave_like_a_map_across_checkpoints_merges_and_restarts() {
+    let (directory, mut log) = new_log();
+    let (mut random, mut model) = (
+        fastrand::Rng::with_seed(1),
+        BTreeMap::<String, (u64, Vec<u8>)>::new(),
+    );
+    let mut merges = 0;
+    for now in 0..200 {
+        log.segment_size = 20_000;
+        log.begin().unwrap();
+        for _ in 0..random.usize(1..40) {
+            let (key, bytes) = (
+                random.u32(..600).to_string(),
+                vec![random.u8(..); random.usize(1..1500)],
+            );
+            let keep_until =
+                (now + random.u64(1..80)).max(model.get(&key).map_or(0, |(until, _)| *until));
+            put(&mut log, &key, &bytes, keep_until);
+            model.insert(key, (keep_until, bytes));
+        }
+        log.commit().unwrap();
+        match random.u8(..8) {
+            0 => log = reopen(directory.path()),
+            1..=4 => checkpoint(&mut log),
+            _ => {}
+        }
+        while let Some(range) = merge::choose(&log.database.records.files(), now, u64::MAX) {
+            log.database
+                .merge(range, now, &AtomicBool::new(false))
+                .unwrap();
+            merges += 1;
+        }
+        for key in (0..30).map(|_| random.u32(..600).to_string()) {
+            let found = log
+                .get(&claim_key(&key))
+                .unwrap()
+                .map(|value| (value.keep_until, value.bytes));
+            let is_kept = |(until, _): &(u64, Vec<u8>)| *until > now;
+            assert_eq!(
+                found.filter(is_kept),
+                model.get(&key).cloned().filter(is_kept),
+                "{key} at {now}"
+            );
+        }
+    }
+    assert!(merges > 10, "{merges}");
+
+    checkpoint(&mut log);
+    while let Some(range) = merge::choose(&log.database.records.files(), 1000, u64::MAX) {
+        log.database
+            .merge(range, 1000, &AtomicBool::new(false))
+            .unwrap();
+    }
+    let left = DataFile::list(directory.path()).unwrap();
+    assert_eq!(
+        left,
+        [DataFile::Segment(log.end().segment)],
+        "all records have expired"
+    );
+}
+
+#[test]
+fn no_file_is_deleted_while_a_snapshot_exists() {
+    let (directory, mut log) = new_log();
+    log.segment_size = 1;
+    commit(&mut log, &["a"]);
+    let (snapshot, first) = (
+        log.database.snapshot(),
+        directory.path().join(DataFile::Segment(0).name()),
+    );
+    commit(&mut log, &["b"]);
+    checkpoint(&mut log);
+    assert!(first.exists());
+    drop(snapshot);
+    assert!(log.database.has_obsolete_files());
+    checkpoint(&mut log);
+    assert!(!first.exists());
+}

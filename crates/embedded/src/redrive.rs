@@ -1,0 +1,167 @@
+//! Moves messages from the dead-letter queue back to the event queue at a limited rate. A move task covers only the
+//! dead letters that existed when it started.
+//!
+//! Move tasks are not persisted. The messages that a task has moved are durable, but after a restart a new task must be
+//! started for the rest. A task keeps the database open only for the duration of each step.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use hookgate_backend::queue::consume::{Consume as _, MoveStatus, MoveTask, QueueId};
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::{MissedTickBehavior, interval};
+
+use super::consume::{ConsumeOperation, ConsumeResult, told};
+use super::{Embedded, WriteOperation, WriteRequest};
+
+/// The released log target, which filters and queries depend on. It differs from the module path.
+const LOG_TARGET: &str = "hookgate::embedded::moves";
+
+/// The maximum number of messages moved per second (SQS API reference, StartMessageMoveTask: 500).
+const MOST_PER_SECOND: u32 = 500;
+
+/// The interval between the steps of a move task.
+const STEP: Duration = Duration::from_millis(100);
+const STEPS_PER_SECOND: u32 = 10;
+
+/// The number of move tasks that are kept for listing (SQS API reference, ListMessageMoveTasks: 10).
+const REMEMBERED: usize = 10;
+
+/// The recent move tasks of this process, newest first.
+#[derive(Default)]
+pub(super) struct MoveTasks(Mutex<Vec<MoveTask>>);
+
+impl MoveTasks {
+    fn all(&self) -> MutexGuard<'_, Vec<MoveTask>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn list(&self) -> Vec<MoveTask> {
+        self.all().clone()
+    }
+
+    pub(super) fn cancel(&self, handle: &str) -> Option<u64> {
+        let mut all = self.all();
+        let task = all.iter_mut().find(|task| task.handle == handle)?;
+        (task.state == MoveStatus::Running).then(|| {
+            task.state = MoveStatus::Cancelled;
+            task.moved
+        })
+    }
+
+    fn begin(&self, task: MoveTask) -> Option<String> {
+        let mut all = self.all();
+        if all.iter().any(|task| task.state == MoveStatus::Running) {
+            return None;
+        }
+        let handle = task.handle.clone();
+        all.insert(0, task);
+        all.truncate(REMEMBERED);
+        Some(handle)
+    }
+
+    fn is_running(&self, handle: &str) -> bool {
+        self.all()
+            .iter()
+            .any(|task| task.handle == handle && task.state == MoveStatus::Running)
+    }
+
+    fn count(&self, handle: &str, moved: u64) {
+        if let Some(task) = self.all().iter_mut().find(|task| task.handle == handle) {
+            task.moved += moved;
+        }
+    }
+
+    fn end(&self, handle: &str, state: MoveStatus) {
+        let mut all = self.all();
+        let task = all.iter_mut().find(|task| task.handle == handle);
+        if let Some(task) = task.filter(|task| task.state == MoveStatus::Running) {
+            task.state = state;
+        }
+    }
+}
+
+impl Embedded {
+    pub(super) fn begin_move(&self, per_second: Option<u32>) -> Option<String> {
+        let per_second = per_second.unwrap_or(MOST_PER_SECOND);
+        let per_second = per_second.clamp(1, MOST_PER_SECOND);
+        let handle = self.moves.begin(MoveTask {
+            handle: uuid::Uuid::new_v4().to_string(),
+            started_at: self.clock.wall_ms(),
+            per_second,
+            to_move: self.state(QueueId::Dead).depth.visible,
+            moved: 0,
+            state: MoveStatus::Running,
+        })?;
+        let move_on = RunningMove {
+            moves: Arc::clone(&self.moves),
+            writer: self.writer.downgrade(),
+            handle: handle.clone(),
+            per_second,
+        };
+        tokio::spawn(move_on.run(self.last_dead()));
+        Some(handle)
+    }
+
+    /// Returns the sequence number that follows the last dead letter. The move task ignores dead letters that arrive
+    /// later.
+    fn last_dead(&self) -> u64 {
+        let last = self.queues.index().last(QueueId::Dead);
+        last.map_or(0, |last| last + 1)
+    }
+}
+
+/// The state of a running move task.
+struct RunningMove {
+    moves: Arc<MoveTasks>,
+    writer: mpsc::WeakSender<WriteRequest>,
+    handle: String,
+    per_second: u32,
+}
+
+impl RunningMove {
+    async fn run(self, before: u64) {
+        let mut steps = interval(STEP);
+        steps.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        // At low rates a step is entitled to a fraction of a message. `due` carries the remainder over to the next
+        // step.
+        let mut due = 0;
+        loop {
+            steps.tick().await;
+            if !self.moves.is_running(&self.handle) {
+                return;
+            }
+            due += self.per_second;
+            let limit = due / STEPS_PER_SECOND;
+            due %= STEPS_PER_SECOND;
+            if limit == 0 {
+                continue;
+            }
+            let Some(moved) = self.step(before, limit as usize).await else {
+                return self.moves.end(&self.handle, MoveStatus::Failed);
+            };
+            self.moves.count(&self.handle, moved as u64);
+            if moved < limit as usize {
+                return self.moves.end(&self.handle, MoveStatus::Completed);
+            }
+        }
+    }
+
+    /// Moves up to `limit` messages and returns how many were moved, or `None` if the operation failed or the queue is
+    /// closed.
+    async fn step(&self, before: u64, limit: usize) -> Option<usize> {
+        let writer = self.writer.upgrade()?;
+        let (result, answer) = oneshot::channel();
+        let ask = WriteOperation::Consume(ConsumeOperation::Revive(before, limit));
+        writer.send(WriteRequest { ask, result }).await.ok()?;
+        drop(writer);
+        match told(answer.await.ok()?) {
+            Ok(ConsumeResult::Removed(moved)) => Some(moved),
+            Ok(_) => None,
+            Err(error) => {
+                tracing::error!(target: LOG_TARGET, %error, "dead letters could not be moved");
+                None
+            }
+        }
+    }
+}

@@ -1,0 +1,399 @@
+use std::fs;
+use std::io::ErrorKind;
+use std::path::PathBuf;
+
+use hookgate_backend::delivery::{Message, Response};
+use hookgate_backend::queue::Browse as _;
+use hookgate_backend::store::{
+    ClaimState, ClaimToken, ContentDigests, RECORD_VERSION, whole_seconds_up,
+};
+use hookgate_process::clock::ManualClock;
+
+use super::storage::faults::fail_syncs;
+use super::*;
+
+/// A fixed time in November 2023, in milliseconds since the Unix epoch.
+pub(super) const NOON: u64 = 1_700_000_000_000;
+
+const WINDOW: Duration = Duration::from_secs(300);
+const TTL_MS: u64 = 1_000_000;
+
+pub(super) fn open(
+    directory: &Path,
+    clock: &Arc<ManualClock>,
+) -> Result<Embedded, DatabaseOpenError> {
+    let clock: SharedClock = Arc::<ManualClock>::clone(clock);
+    Embedded::open(directory, clock, WINDOW)
+}
+
+pub(super) fn acceptance(key: &str, body: &str, now: u64) -> AcceptRequest {
+    let response = Response {
+        status: None,
+        headers: vec![],
+        body: key.to_owned().into(),
+    };
+    AcceptRequest {
+        key: key.to_owned(),
+        claim: Claim {
+            version: RECORD_VERSION,
+            state: ClaimState::Accepted,
+            token: ClaimToken::new(),
+            lease_until: 0,
+            first_at: now,
+            accepted_at: Some(now),
+            generation: 0,
+            group: "acme.gh".into(),
+            queue: QUEUE_NAME.into(),
+            body_sha256: "00".repeat(32),
+            response: Some(response),
+            expires_at: whole_seconds_up(now + TTL_MS),
+        },
+        message: Message {
+            deduplication_id: key.to_owned(),
+            group_id: "acme.gh".into(),
+            attributes: vec![("ce-id".into(), key.to_owned())],
+            body: body.to_owned().into(),
+        },
+        closes: None,
+    }
+}
+
+pub(super) fn bodies(embedded: &Embedded) -> Vec<String> {
+    let held = embedded.list(0, usize::MAX).unwrap();
+    held.iter()
+        .map(|held| String::from_utf8(held.message.body.to_vec()).unwrap())
+        .collect()
+}
+
+#[tokio::test]
+async fn what_was_accepted_is_there_after_opening_again_and_in_order() {
+    let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
+    let embedded = open(directory.path(), &clock).unwrap();
+    for n in 0..10 {
+        let accepted = embedded
+            .accept(acceptance(&format!("k{n}"), &format!("b{n}"), NOON))
+            .await;
+        assert_eq!(accepted.unwrap(), AcceptResult::New);
+    }
+    drop(embedded);
+    let embedded = open(directory.path(), &clock).unwrap();
+    assert_eq!(
+        bodies(&embedded),
+        (0..10).map(|n| format!("b{n}")).collect::<Vec<_>>()
+    );
+    let again = embedded
+        .accept(acceptance("k3", "other", NOON))
+        .await
+        .unwrap();
+    let AcceptResult::Duplicate(claim) = again else {
+        panic!("{again:?}")
+    };
+    assert_eq!(claim.response.unwrap().body, "k3");
+    let next = embedded
+        .accept(acceptance("k10", "b10", NOON))
+        .await
+        .unwrap();
+    assert_eq!(next, AcceptResult::New);
+    let held = embedded.list(10, 5).unwrap();
+    assert_eq!((held.len(), held[0].sequence), (1, 11));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn of_concurrent_copies_one_is_new_and_the_others_are_duplicates() {
+    let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
+    let embedded = Arc::new(open(directory.path(), &clock).unwrap());
+    let copies = (0..32).map(|n| {
+        let embedded = Arc::clone(&embedded);
+        tokio::spawn(async move {
+            embedded
+                .accept(acceptance("k", &format!("b{n}"), NOON))
+                .await
+        })
+    });
+    let mut new = 0;
+    for copy in copies.collect::<Vec<_>>() {
+        new += usize::from(copy.await.unwrap().unwrap() == AcceptResult::New);
+    }
+    assert_eq!((new, bodies(&embedded).len()), (1, 1));
+}
+
+#[tokio::test]
+async fn an_expired_claim_counts_as_absent() {
+    let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
+    let embedded = open(directory.path(), &clock).unwrap();
+    embedded.accept(acceptance("old", "b", NOON)).await.unwrap();
+    clock.advance(Duration::from_millis(TTL_MS));
+    let later = NOON + TTL_MS;
+    embedded
+        .accept(acceptance("other", "b", later))
+        .await
+        .unwrap();
+    assert_eq!(ClaimStore::look(&embedded, "old").await.unwrap(), None);
+    assert_eq!(
+        embedded
+            .accept(acceptance("old", "b", later))
+            .await
+            .unwrap(),
+        AcceptResult::New
+    );
+    assert!(
+        ClaimStore::look(&embedded, "other")
+            .await
+            .unwrap()
+            .is_some()
+    );
+    assert_eq!(bodies(&embedded).len(), 3);
+}
+
+#[tokio::test]
+async fn an_open_record_is_closed_by_its_token_with_its_generation_once_inside_the_window() {
+    let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
+    let embedded = open(directory.path(), &clock).unwrap();
+    let mut open_record = acceptance("k", "b", NOON);
+    open_record.claim.state = ClaimState::Processing;
+    open_record.claim.generation = 1;
+    let token = open_record.claim.token;
+    embedded.accept(open_record.clone()).await.unwrap();
+
+    let found = embedded.accept(acceptance("k", "b", NOON)).await.unwrap();
+    assert!(matches!(found, AcceptResult::Open(claim) if claim.token == token));
+    let mut closing = acceptance("k", "b", NOON);
+    closing.closes = Some(token);
+    closing.claim.generation = 1;
+    closing.message.deduplication_id = "k~1".into();
+    assert_eq!(
+        embedded.accept(closing.clone()).await.unwrap(),
+        AcceptResult::New
+    );
+    assert_eq!(bodies(&embedded).len(), 2);
+
+    // Simulate a lost claim, which can happen with other stores. The queue still remembers the deduplication id.
+    let mut again = closing.clone();
+    again.key = "k2".into();
+    again.closes = None;
+    embedded.accept(again.clone()).await.unwrap();
+    assert_eq!(bodies(&embedded).len(), 2, "inside the window");
+    clock.advance(WINDOW);
+    again.key = "k3".into();
+    embedded.accept(again).await.unwrap();
+    assert_eq!(bodies(&embedded).len(), 3, "behind the window");
+}
+
+#[tokio::test]
+async fn a_second_opener_is_refused_while_the_first_lives() {
+    let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
+    let first = open(directory.path(), &clock).unwrap();
+    let refused = open(directory.path(), &clock).err().unwrap();
+    assert!(
+        matches!(refused, DatabaseOpenError::InUse { .. }),
+        "{refused}"
+    );
+    assert!(refused.to_string().contains("hint: stop the other gateway"));
+    fs::remove_file(directory.path().join("LOCK")).unwrap();
+    let refused = open(directory.path(), &clock).err();
+    assert!(
+        matches!(refused, Some(DatabaseOpenError::InUse { .. })),
+        "{refused:?}"
+    );
+    drop(first);
+    assert!(open(directory.path(), &clock).is_ok());
+}
+
+/// Returns a closed database with a hundred messages.
+async fn filled() -> (tempfile::TempDir, PathBuf) {
+    let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
+    let embedded = open(directory.path(), &clock).unwrap();
+    for n in 0..100 {
+        let body = format!("b{n}").repeat(100);
+        embedded
+            .accept(acceptance(&format!("k{n}"), &body, NOON))
+            .await
+            .unwrap();
+    }
+    drop(embedded);
+    let path = directory.path().join("segments/0000000000.segment");
+    (directory, path)
+}
+
+#[tokio::test]
+async fn a_file_that_is_gone_is_an_error_and_never_a_new_database() {
+    let (directory, segment) = filled().await;
+    let clock = ManualClock::at(NOON);
+    for path in [segment.with_file_name("CHECKPOINT"), segment] {
+        let whole = fs::read(&path).unwrap();
+        fs::remove_file(&path).unwrap();
+        let gone = open(directory.path(), &clock).err().unwrap();
+        assert!(matches!(gone, DatabaseOpenError::Missing { .. }), "{gone}");
+        assert!(!path.exists(), "nothing was made");
+        fs::write(&path, whole).unwrap();
+    }
+}
+
+#[tokio::test]
+async fn damage_to_any_acknowledged_commit_is_an_error_and_changes_no_file() {
+    let (directory, path) = filled().await;
+    let clock = ManualClock::at(NOON);
+    // Opening the database removes the zeros after the last commit.
+    drop(open(directory.path(), &clock).unwrap());
+    let whole = fs::read(&path).unwrap();
+    let places = (0..whole.len()).step_by(211).chain([whole.len() - 1]);
+    for (at, is_truncated) in places.flat_map(|at| [(at, false), (at, true)]) {
+        let mut damaged = whole.clone();
+        match is_truncated {
+            true => damaged.truncate(at),
+            false => damaged[at] ^= 0x10,
+        }
+        fs::write(&path, &damaged).unwrap();
+        match open(directory.path(), &clock).err() {
+            Some(DatabaseOpenError::Damaged { .. } | DatabaseOpenError::Behind { .. }) => {}
+            other => panic!("byte {at}: {other:?}"),
+        }
+        assert!(fs::read(&path).unwrap() == damaged, "byte {at}");
+    }
+    fs::write(&path, whole).unwrap();
+    assert_eq!(bodies(&open(directory.path(), &clock).unwrap()).len(), 100);
+}
+
+#[tokio::test]
+async fn a_directory_of_another_format_or_that_is_a_file_is_refused() {
+    let (directory, _) = filled().await;
+    let clock = ManualClock::at(NOON);
+    fs::write(directory.path().join("FORMAT"), "something else").unwrap();
+    let other = open(directory.path(), &clock).err().unwrap();
+    assert!(other.to_string().contains("does not read"), "{other}");
+    let file = directory.path().join("FORMAT");
+    let refused = open(&file, &clock).err().unwrap().to_string();
+    assert!(
+        refused.contains("must name a directory, not a file"),
+        "{refused}"
+    );
+}
+
+#[tokio::test]
+async fn after_a_failed_sync_nothing_is_acknowledged_and_a_retry_is_no_duplicate() {
+    for error in [ErrorKind::StorageFull, ErrorKind::Other] {
+        let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
+        let embedded = open(directory.path(), &clock).unwrap();
+        let accept = |key: &str| embedded.accept(acceptance(key, key, NOON));
+        accept("before").await.unwrap();
+
+        fail_syncs(directory.path(), Some(error));
+        let failed = accept("during").await.unwrap_err();
+        assert!(matches!(failed, StoreError::Ambiguous(_)), "{failed}");
+        for _ in 0..2 {
+            let refused = accept("during").await.unwrap_err();
+            assert!(matches!(refused, StoreError::Refused(_)), "{refused}");
+            clock.advance(Duration::from_secs(10));
+        }
+
+        fail_syncs(directory.path(), None);
+        // The failed commit is still in the page cache, but may never reach the disk.
+        assert_eq!(accept("during").await.unwrap(), AcceptResult::New);
+        assert!(matches!(
+            accept("before").await,
+            Ok(AcceptResult::Duplicate(_))
+        ));
+        drop(embedded);
+        assert_eq!(
+            bodies(&open(directory.path(), &clock).unwrap()),
+            ["before", "during"]
+        );
+    }
+}
+
+fn request(key: &str) -> ClaimRequest {
+    ClaimRequest {
+        key: key.to_owned(),
+        token: ClaimToken::new(),
+        lease: Duration::from_secs(30),
+        group: "acme.gh".into(),
+        queue: QUEUE_NAME.into(),
+        content: ContentDigests {
+            digest: "00".repeat(32),
+            of_version_1: None,
+        },
+        any_content: false,
+        ttl: Duration::from_millis(TTL_MS),
+        take_over: None,
+    }
+}
+
+async fn send(embedded: &Embedded, key: &str) -> SendResult {
+    let message = acceptance(key, "b", NOON).message;
+    let lease = Deadline::start(&embedded.clock, Duration::from_secs(30));
+    embedded.send(&message, &lease).await.unwrap()
+}
+
+#[tokio::test]
+async fn claims_of_an_earlier_boot_are_dead_and_what_was_settled_or_sent_is_not() {
+    let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
+    let embedded = open(directory.path(), &clock).unwrap();
+    for key in ["settled", "sent", "claimed"] {
+        let claimed = embedded.claim(&request(key)).await.unwrap();
+        assert!(matches!(claimed, ClaimResult::Owner(_)));
+    }
+    send(&embedded, "settled").await;
+    send(&embedded, "sent").await;
+    let claim = acceptance("settled", "b", NOON).claim;
+    let key = "settled".to_owned();
+    embedded.settle(&Settlement { key, claim }).await.unwrap();
+    drop(embedded);
+
+    let embedded = open(directory.path(), &clock).unwrap();
+    let settled = embedded.claim(&request("settled")).await.unwrap();
+    assert!(matches!(settled, ClaimResult::Duplicate(_)), "{settled:?}");
+    for key in ["sent", "claimed"] {
+        let claimed = embedded.claim(&request(key)).await.unwrap();
+        assert!(matches!(claimed, ClaimResult::Owner(_)), "{claimed:?}");
+    }
+    assert_eq!(send(&embedded, "sent").await, SendResult::Deduplicated);
+    assert_eq!(send(&embedded, "claimed").await, SendResult::New);
+    assert_eq!(bodies(&embedded).len(), 3);
+}
+
+#[tokio::test]
+async fn a_claim_opens_a_database_again_that_an_error_closed() {
+    let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
+    let embedded = open(directory.path(), &clock).unwrap();
+    fail_syncs(directory.path(), Some(ErrorKind::Other));
+    let failed = embedded.accept(acceptance("k", "b", NOON)).await;
+    assert!(matches!(failed, Err(StoreError::Ambiguous(_))));
+    let refused = embedded.claim(&request("k")).await.unwrap_err();
+    assert!(matches!(refused, StoreError::Refused(_)), "{refused}");
+    fail_syncs(directory.path(), None);
+    clock.advance(Duration::from_secs(2));
+    embedded.claim(&request("k")).await.unwrap();
+}
+
+#[test]
+fn a_directory_is_tried_without_a_trace() {
+    let at = tempfile::tempdir().unwrap();
+    let tried = |path: &Path| try_directory(path).map_err(|error| error.to_string());
+    let fresh = at.path().join("a/b");
+    assert_eq!(tried(&fresh), Ok(()));
+    assert!(!at.path().join("a").exists(), "nothing was made");
+    let file = at.path().join("file");
+    fs::write(&file, "").unwrap();
+    for path in [file.clone(), file.join("below")] {
+        let refused = tried(&path).unwrap_err();
+        let hint = "hint: `store.path` must name a directory, not a file";
+        assert!(refused.contains(hint), "{refused}");
+    }
+    drop(open(&fresh, &ManualClock::at(NOON)).unwrap());
+    assert_eq!(tried(&fresh), Ok(()));
+    fs::write(fresh.join("segments/CHECKPOINT"), "").unwrap();
+    assert!(tried(&fresh).unwrap_err().contains("is missing, although"));
+    fs::write(fresh.join("FORMAT"), "another").unwrap();
+    assert!(tried(&fresh).unwrap_err().contains("does not read"));
+}
+
+#[test]
+fn a_new_data_directory_is_private() {
+    use std::os::unix::fs::PermissionsExt as _;
+
+    let parent = tempfile::tempdir().unwrap();
+    let data = parent.path().join("data");
+    drop(open(&data, &ManualClock::at(NOON)).unwrap());
+    let mode = fs::metadata(&data).unwrap().permissions().mode();
+    assert_eq!(mode & 0o777, 0o700);
+}

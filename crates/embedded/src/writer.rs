@@ -1,0 +1,357 @@
+//! The single writer thread. It collects pending requests into a batch, commits the batch with one sync, and then
+//! returns the results.
+//!
+//! After a failed commit, the batch may or may not be on the disk. Each of its requests therefore fails with an ambiguous
+//! error, and the database is reopened before the next batch. A panic in this thread aborts the process, and the next
+//! start checks the files.
+
+mod relocation;
+mod space;
+
+use std::io;
+use std::iter::repeat_with;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+
+use hookgate_backend::failpoint;
+use hookgate_backend::store::StoreError;
+use hookgate_process::clock::{Deadline, SharedClock};
+use space::Maintenance;
+use tokio::sync::mpsc::{self, error::TryRecvError};
+
+use super::batch::WriteBatch;
+use super::consume::SharedQueues;
+use super::error::DatabaseOpenError;
+use super::file::{DataDirectory, OpenDatabase};
+use super::processing::InFlightClaims;
+use super::record::RecordError;
+use super::reserve::{DiskReserve, lacks_room};
+use super::sequence::SequenceFile;
+use super::storage::log::Log;
+use super::{SharedDatabase, WriteOperation, WriteRequest, WriteResult};
+
+const LOG_TARGET: &str = "hookgate::embedded::writer";
+
+/// The maximum number of requests in one commit, and the size of its messages after which it takes no more.
+const BATCH: usize = 256;
+const BATCH_BYTES: u64 = 2 << 20;
+/// The cooldown before an unusable database is reopened.
+const REOPEN_AFTER: Duration = Duration::from_secs(1);
+/// How long the removal of expired messages pauses after all of them have been removed.
+const SWEEP_AFTER: Duration = Duration::from_secs(1);
+/// The longest time between two cleanups while requests arrive.
+const CLEAN_UP_AFTER: Duration = Duration::from_secs(5);
+
+/// The state that the writer has whether or not the database is open.
+pub(super) struct WriterContext {
+    pub(super) database: SharedDatabase,
+    pub(super) processing: Arc<InFlightClaims>,
+    pub(super) queues: Arc<SharedQueues>,
+    pub(super) clock: SharedClock,
+    /// How long a deduplication id is remembered, in milliseconds.
+    pub(super) window: u64,
+    /// The reserved disk space, or `None` if consuming is disabled or the reserve could not be created.
+    pub(super) reserve: Option<DiskReserve>,
+    pub(super) directory: DataDirectory,
+}
+
+pub(super) struct Writer {
+    maintenance: Maintenance,
+    log: Log,
+    mark: SequenceFile,
+    closed: Option<ClosedState>,
+    /// The time until which the removal of expired messages is paused.
+    swept: Option<Deadline>,
+    cleaned_up_at: Instant,
+    /// Declared last, so that the directory stays locked until the maintenance has stopped.
+    context: WriterContext,
+}
+
+/// The error that closed the database, and the cooldown before it is reopened.
+struct ClosedState {
+    reason: String,
+    cooldown: Option<Deadline>,
+    /// True if the segment has reached the process's limit on the size of a file.
+    needs_new_segment: bool,
+}
+
+impl Writer {
+    pub(super) fn new(context: WriterContext, opened: OpenDatabase) -> Self {
+        let (log, mark) = context.publish(opened);
+        let mut writer = Self {
+            maintenance: Maintenance::default(),
+            log,
+            mark,
+            closed: None,
+            swept: None,
+            cleaned_up_at: Instant::now(),
+            context,
+        };
+        writer.turn(Vec::new(), 0, true);
+        writer
+    }
+
+    /// Starts the writer thread. It exits after the last sender has been dropped and all pending requests have been
+    /// processed.
+    pub(super) fn start(mut self, mut requests: mpsc::Receiver<WriteRequest>) -> JoinHandle<()> {
+        let run = move || {
+            if catch_unwind(AssertUnwindSafe(|| self.run(&mut requests))).is_err() {
+                tracing::error!(
+                    target: LOG_TARGET,
+                    "the embedded store's writer failed; the next start checks the file"
+                );
+                std::process::abort();
+            }
+        };
+        std::thread::Builder::new()
+            .name("store-writer".into())
+            .spawn(run)
+            .expect("failed to spawn the embedded store's writer thread")
+    }
+
+    fn run(&mut self, requests: &mut mpsc::Receiver<WriteRequest>) {
+        loop {
+            let mut next = match requests.try_recv() {
+                Ok(request) => Some(request),
+                Err(TryRecvError::Empty) if self.maintenance.has_work() => None,
+                Err(_) => match requests.blocking_recv() {
+                    None => return self.save_counters(true),
+                    request => request,
+                },
+            };
+            let (mut batch, mut bytes) = (Vec::with_capacity(BATCH.min(requests.len() + 1)), 0);
+            let mut cleans_up = self.cleaned_up_at.elapsed() >= CLEAN_UP_AFTER;
+            while let Some(request) = next.take() {
+                bytes += request.ask.disk_space();
+                match request.ask {
+                    WriteOperation::Tidy => cleans_up = true,
+                    _ => batch.push(request),
+                }
+                if batch.len() < BATCH && bytes < BATCH_BYTES {
+                    next = requests.try_recv().ok();
+                }
+            }
+            self.turn(batch, bytes, cleans_up);
+        }
+    }
+
+    /// Serves a batch that needs `bytes` of disk space, and does some maintenance. If the disk is too full, the reserved
+    /// space is available meanwhile.
+    fn turn(&mut self, batch: Vec<WriteRequest>, bytes: u64, cleans_up: bool) {
+        let is_full = self
+            .context
+            .reserve
+            .as_mut()
+            .is_some_and(|reserve| reserve.lend_if_full(bytes));
+        self.log.preallocates = !is_full;
+        if cleans_up {
+            self.cleaned_up_at = Instant::now();
+            self.context.queues.index().is_disk_full = is_full;
+            if let Some(reserve) = &mut self.context.reserve {
+                reserve.cover(self.context.queues.index().received_count());
+            }
+            self.save_counters(false);
+            self.maintenance.request_cleanup();
+            self.context
+                .queues
+                .stored_bytes
+                .store(self.log.stored_bytes(), Relaxed);
+        }
+        if !batch.is_empty() {
+            self.serve(batch, is_full);
+        }
+        let WriterContext { queues, clock, .. } = &self.context;
+        if self.closed.is_none()
+            && let Err(error) = self.maintenance.step(&mut self.log, queues, clock, is_full)
+        {
+            self.close(&error.into(), is_full);
+        }
+        if let Some(reserve) = &mut self.context.reserve {
+            reserve.take_back();
+        }
+    }
+
+    /// Saves changed counters in a commit of their own. The retention clock matters only while messages are waiting.
+    fn save_counters(&mut self, is_closing: bool) {
+        let mut index = self.context.queues.index();
+        if self.closed.is_some() || index.is_disk_full {
+            return;
+        }
+        index.tick(self.context.clock.monotonic());
+        if !index.is_empty()
+            && let Some(reading) = index.retention.take_unsaved(is_closing)
+        {
+            self.log.counters.retention_clock = reading;
+        }
+        drop(index);
+        if let Err(error) = self.log.begin().and_then(|()| self.log.commit()) {
+            self.close(&error.into(), false);
+        }
+    }
+
+    fn serve(&mut self, batch: Vec<WriteRequest>, is_full: bool) {
+        if let Err(reason) = self.ensure_open() {
+            return answer(
+                batch,
+                repeat_with(|| Err(StoreError::Refused(reason.clone()))),
+            );
+        }
+        match self.commit(&batch, is_full) {
+            Ok(results) => {
+                failpoint::here(failpoint::AFTER_COMMIT);
+                self.context.queues.changed.notify_waiters();
+                let results = results.into_iter().map(|done| match done {
+                    WriteResult::DiskFull => Err(StoreError::Refused("the disk is full".into())),
+                    done => Ok(done),
+                });
+                answer(batch, results);
+            }
+            Err(error) => {
+                self.close(&error, is_full);
+                answer(
+                    batch,
+                    repeat_with(|| Err(StoreError::Ambiguous(error.to_string()))),
+                );
+            }
+        }
+    }
+
+    /// Reopens the database if it was closed after an error and the cooldown has passed.
+    fn ensure_open(&mut self) -> Result<(), String> {
+        let Some(closed) = &mut self.closed else {
+            return Ok(());
+        };
+        if closed.cooldown.as_ref().is_some_and(Deadline::is_running) {
+            return Err(format!(
+                "the database is closed after an error: {}",
+                closed.reason
+            ));
+        }
+        let reopen = || -> Result<_, DatabaseOpenError> {
+            self.log.truncate()?;
+            let mut opened = self.context.directory.reopen()?;
+            if closed.needs_new_segment {
+                opened.log.seal()?;
+            }
+            Ok(opened)
+        };
+        match reopen() {
+            Ok(opened) => {
+                tracing::warn!(target: LOG_TARGET, "the database is open again");
+                (self.log, self.mark) = self.context.publish(opened);
+                self.log.preallocates = false;
+                self.closed = None;
+                Ok(())
+            }
+            Err(error) => {
+                tracing::error!(target: LOG_TARGET, %error, "the database cannot be opened again");
+                closed.cooldown = Some(Deadline::start(&self.context.clock, REOPEN_AFTER));
+                closed.reason = error.to_string();
+                Err(error.to_string())
+            }
+        }
+    }
+
+    fn close(&mut self, error: &RecordError, is_full: bool) {
+        let WriterContext {
+            database,
+            reserve,
+            clock,
+            ..
+        } = &mut self.context;
+        database.store(None);
+        // The process may stop before it reopens the database, which tries this again.
+        let _ = self.log.truncate();
+        tracing::error!(target: LOG_TARGET, %error, "a commit failed; nothing of it was acknowledged");
+        self.maintenance = Maintenance::default();
+        let mut closed = ClosedState {
+            reason: error.to_string(),
+            cooldown: Some(Deadline::start(clock, REOPEN_AFTER)),
+            needs_new_segment: false,
+        };
+        if let RecordError::File(error) = error {
+            closed.needs_new_segment = error.reason.kind() == io::ErrorKind::FileTooLarge;
+            if let Some(reserve) = reserve
+                .as_mut()
+                .filter(|_| lacks_room(&error.reason) && !is_full)
+            {
+                // Reject new events for a while. That makes it safe to skip the cooldown, so that consumers do not wait.
+                reserve.refused(clock);
+                closed.cooldown = None;
+            }
+        }
+        self.closed = Some(closed);
+    }
+
+    fn commit(
+        &mut self,
+        requests: &[WriteRequest],
+        is_full: bool,
+    ) -> Result<Vec<WriteResult>, RecordError> {
+        failpoint::here(failpoint::BEFORE_COMMIT);
+        self.log.begin()?;
+        let (context, before) = (&self.context, self.log.end().counters);
+        let mut index = context.queues.index();
+        index.is_disk_full = is_full;
+        index.tick(context.clock.monotonic());
+        let mut batch = WriteBatch {
+            log: &mut self.log,
+            processing: &context.processing,
+            index: &mut index,
+            now: context.clock.wall_ms(),
+            window: context.window,
+            accepted: Vec::new(),
+        };
+        let results = requests.iter().map(|request| batch.ask(&request.ask));
+        let results = results.collect::<Result<_, _>>()?;
+        if !self.swept.as_ref().is_some_and(Deadline::is_running) && !batch.sweep() {
+            self.swept = Some(Deadline::start(&context.clock, SWEEP_AFTER));
+        }
+        let accepted = batch.accepted;
+        // A new message is saved together with the clock, so that its reading is never ahead of the saved one.
+        if let Some(reading) = index.retention.take_unsaved(self.log.uncommitted() > 0) {
+            self.log.counters.retention_clock = reading;
+        }
+        drop(index);
+        failpoint::here(failpoint::INSIDE_COMMIT);
+        self.log.commit()?;
+        // Remove the in-memory claims only after the commit. A claim request reads the database and then the in-memory
+        // table, and must find the event in at least one of them.
+        for key in accepted {
+            context.processing.remove(key);
+        }
+        if self.log.counters != before
+            && let Err(error) = self.mark.set(self.log.counters)
+        {
+            tracing::warn!(target: LOG_TARGET, %error, "the last sequence number could not be written to the SEQUENCE file");
+        }
+        Ok(results)
+    }
+}
+
+impl WriterContext {
+    /// Makes a newly opened database available to readers.
+    fn publish(&self, opened: OpenDatabase) -> (Log, SequenceFile) {
+        let OpenDatabase {
+            mut log,
+            queues,
+            mark,
+        } = opened;
+        self.queues.load(queues, &mut log.counters, &self.clock);
+        self.database.store(Some(Arc::clone(&log.database)));
+        (log, mark)
+    }
+}
+
+/// Sends each request its result. If a caller has stopped waiting, its operation still took effect.
+fn answer(
+    batch: Vec<WriteRequest>,
+    results: impl IntoIterator<Item = Result<WriteResult, StoreError>>,
+) {
+    for (request, result) in batch.into_iter().zip(results) {
+        let _ = request.result.send(result);
+    }
+}

@@ -1,0 +1,62 @@
+//! Copies the remaining messages of a segment to the end of the log, so that the segment can be deleted.
+
+use hookgate_backend::failpoint;
+
+use crate::consume::SharedQueues;
+use crate::storage::entry::{Location, LogEntry};
+use crate::storage::error::FileError;
+use crate::storage::frame::{FrameReader, HEADER, decode};
+use crate::storage::layout::DataFile;
+use crate::storage::log::Log;
+
+/// How many bytes of the segment one step reads. Requests wait for at most one step.
+const STEP: u64 = 1 << 20;
+
+pub(super) struct Relocation {
+    pub(super) segment: u32,
+    frames: FrameReader,
+}
+
+impl Relocation {
+    pub(super) fn of(segment: u32, log: &Log) -> Result<Self, FileError> {
+        let (layout, name) = (&log.database.layout, DataFile::Segment(segment));
+        Ok(Self {
+            segment,
+            frames: layout.frames(name, 0).map_err(layout.error(name))?,
+        })
+    }
+
+    /// Copies some messages in a commit of their own, and returns whether any remain.
+    pub(super) fn step(&mut self, log: &mut Log, queues: &SharedQueues) -> Result<bool, FileError> {
+        log.begin()?;
+        let mut remaining = queues.index().bytes_in(self.segment);
+        let (end, mut copies) = (self.frames.offset() + STEP, Vec::new());
+        let mut copy = || {
+            while remaining > 0 && self.frames.offset() < end {
+                let (offset, payload) = (self.frames.offset(), self.frames.read()?);
+                let location = Location::new(self.segment, offset, HEADER + payload.len());
+                if let (entry @ LogEntry::Message(header), content) = decode(payload)?
+                    && queues.index().location(header.sequence) == Some(location)
+                {
+                    copies.push((
+                        header.sequence,
+                        log.append_with(entry, |to| to.extend_from_slice(content)),
+                    ));
+                    remaining -= u64::from(location.length);
+                }
+            }
+            Ok(())
+        };
+        // The copies that precede a read error are committed too, so that no entry is left for another commit.
+        let read = copy();
+        log.commit()?;
+        failpoint::here(failpoint::AFTER_RELOCATION);
+        // Readers follow the index, so it changes only after the commit.
+        let mut index = queues.index();
+        for (sequence, location) in copies {
+            index.relocate(sequence, location);
+        }
+        read.map_err(log.database.layout.error(DataFile::Segment(self.segment)))?;
+        Ok(remaining > 0)
+    }
+}

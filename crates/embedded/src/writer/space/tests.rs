@@ -1,0 +1,129 @@
+//! Tests that disk space is freed, and that the remaining messages and all claims survive it.
+
+use std::os::unix::fs::FileExt as _;
+use std::path::Path;
+use std::time::Instant;
+
+use hookgate_backend::queue::Browse as _;
+use hookgate_backend::queue::consume::{Consume as _, QueueId, ReceiveRequest, ReceivedMessage};
+use hookgate_backend::{AcceptResult, AtomicAccept as _};
+use hookgate_process::clock::ManualClock;
+use tokio_util::sync::CancellationToken;
+
+use super::*;
+use crate::snapshot::disk_usage;
+use crate::tests::NOON;
+use crate::tests::{acceptance, open};
+use crate::{Embedded, WriteOperation};
+
+/// Accepts and receives 20 MB of messages, and deletes all but every twentieth. Returns those.
+async fn mostly_consumed(embedded: &Embedded) -> Vec<ReceivedMessage> {
+    for n in 0..100 {
+        let body = format!("{n:04}").repeat(50_000);
+        embedded
+            .accept(acceptance(&n.to_string(), &body, NOON))
+            .await
+            .unwrap();
+    }
+    let request = ReceiveRequest {
+        max: 100,
+        capacity: None,
+        visibility: Duration::from_secs(30),
+        wait: Duration::ZERO,
+        attempt: None,
+        stop: CancellationToken::new(),
+    };
+    let received = embedded.receive(QueueId::Events, &request).await.unwrap();
+    let (kept, deleted): (Vec<_>, Vec<_>) = received
+        .into_iter()
+        .partition(|message| message.held.sequence % 20 == 0);
+    let handles = deleted.iter().map(|message| message.handle).collect();
+    assert_eq!(
+        embedded.delete(QueueId::Events, handles).await.unwrap(),
+        [Ok(()); 95]
+    );
+    kept
+}
+
+/// Lets the writer clean up until `is_done`, and checks meanwhile that the `kept` messages can be read.
+async fn clean_up(embedded: &Embedded, kept: &[ReceivedMessage], is_done: impl Fn() -> bool) {
+    let began = Instant::now();
+    loop {
+        let held = embedded.list(0, 100).unwrap();
+        assert!(held.iter().eq(kept.iter().map(|message| &message.held)));
+        if is_done() {
+            return;
+        }
+        assert!(began.elapsed() < Duration::from_mins(1));
+        embedded.tidy();
+        embedded.ask(WriteOperation::Open).await.unwrap();
+    }
+}
+
+fn is_small(directory: &Path) -> bool {
+    disk_usage(&directory.join("segments")) < 3_500_000
+}
+
+#[tokio::test]
+async fn the_files_shrink_once_most_is_consumed_and_keep_the_rest() {
+    let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
+    let embedded = open(directory.path(), &clock).unwrap();
+    let kept = mostly_consumed(&embedded).await;
+    let is_measured = || (1_000_000..3_500_000).contains(&embedded.storage_figures().0);
+    clean_up(&embedded, &kept, || {
+        is_small(directory.path()) && is_measured()
+    })
+    .await;
+    drop(embedded);
+
+    let embedded = open(directory.path(), &clock).unwrap();
+    clean_up(&embedded, &kept, || true).await;
+    let handles = kept.iter().map(|message| message.handle).collect();
+    assert_eq!(
+        embedded.delete(QueueId::Events, handles).await.unwrap(),
+        [Ok(()); 5]
+    );
+    for n in 0..100 {
+        let again = embedded.accept(acceptance(&n.to_string(), "", NOON)).await;
+        assert!(matches!(again, Ok(AcceptResult::Duplicate(_))), "{n}");
+    }
+}
+
+#[tokio::test]
+async fn a_failed_checkpoint_is_counted_and_repeated_and_stops_no_request() {
+    let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
+    let embedded = open(directory.path(), &clock).unwrap();
+    let obstacle = directory.path().join("segments/CHECKPOINT.new");
+    std::fs::create_dir(&obstacle).unwrap();
+    let kept = mostly_consumed(&embedded).await;
+    clean_up(&embedded, &kept, || embedded.storage_figures().1 > 0).await;
+    assert!(!is_small(directory.path()));
+
+    std::fs::remove_dir(obstacle).unwrap();
+    clock.advance(2 * RETRY_AFTER);
+    clean_up(&embedded, &kept, || is_small(directory.path())).await;
+    drop(embedded);
+    let embedded = open(directory.path(), &clock).unwrap();
+    let again = embedded.accept(acceptance("0", "", NOON)).await;
+    assert!(matches!(again, Ok(AcceptResult::Duplicate(_))));
+}
+
+#[tokio::test]
+async fn a_damaged_segment_does_not_keep_the_others_from_being_freed() {
+    let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
+    let embedded = open(directory.path(), &clock).unwrap();
+    let kept = mostly_consumed(&embedded).await;
+    let [first, second] = [0, 1].map(|number| {
+        directory
+            .path()
+            .join(format!("segments/{number:010}.segment"))
+    });
+    // This is in the body of a deleted message.
+    let file = std::fs::File::options().write(true).open(&first).unwrap();
+    file.write_all_at(b"damage", 100_000).unwrap();
+    clean_up(&embedded, &kept, || embedded.storage_figures().1 > 0).await;
+    clock.advance(2 * RETRY_AFTER);
+    clean_up(&embedded, &kept, || !second.exists()).await;
+    assert!(first.exists());
+    assert_eq!(embedded.storage_figures().1, 1);
+}

@@ -1,0 +1,96 @@
+//! Applies backpressure and the tenant's limits to an authenticated event.
+//!
+//! Only new events are rejected or counted against a limit. If a limit may apply, the claim store is therefore read
+//! first, to tell a new event from a duplicate.
+
+use std::time::Duration;
+
+use hookgate_backend::Backend;
+use hookgate_backend::store::{Claim, ClaimState, StoreError};
+use hookgate_process::clock::millis;
+use tokio::time::timeout;
+
+use super::identify::Recurrence;
+use super::{Gateway, PendingEvent, StepResult};
+use crate::outcome::{Outcome, OverloadLimit};
+use crate::tenants::{ClaimOutage, Source};
+
+/// The range of `Retry-After` values for senders that are rejected under backpressure, in seconds. The value is random
+/// so that the senders do not all retry at the same time.
+const RETRY_AFTER: std::ops::RangeInclusive<u64> = 5..=15;
+
+impl<B: Backend> Gateway<B> {
+    /// Decides whether work on the event may start. Known events get a response or are allowed to finish, and new events
+    /// are rejected if a limit has been reached.
+    pub(super) async fn admit<L>(&self, look: impl FnOnce() -> L, work: &PendingEvent) -> StepResult
+    where
+        L: Future<Output = Result<Option<Claim>, StoreError>>,
+    {
+        let (source, reached) = (&*work.source, self.reached_limit(&work.source));
+        if reached.is_none() && source.quota.limits.rate.is_none() {
+            return StepResult::Goes;
+        }
+        let now = self.clock.wall_ms();
+        let claim = match timeout(self.timing.claim_timeout, look()).await {
+            Ok(Ok(claim)) => claim,
+            // Continue: the claim step will find out whether this source has to send without the claim store.
+            _ if source.policy.claim_outage == ClaimOutage::Forward => return StepResult::Goes,
+            // A rate alone is no reason to fail: unlike this read, the claim step retries.
+            _ if reached.is_none() => return StepResult::Goes,
+            Ok(Err(error)) => return StepResult::Ended(self.outages.store_failed(&error)),
+            Err(_) => return StepResult::Ended(Outcome::Unavailable),
+        };
+        let admit_new = || {
+            self.rejection(source, reached)
+                .map_or(StepResult::Goes, StepResult::Ended)
+        };
+        match claim {
+            Some(claim) if claim.state == ClaimState::Accepted => match self.known(work, &claim) {
+                Recurrence::Copy => StepResult::Ended(self.duplicate(work, claim)),
+                Recurrence::OtherEvent => StepResult::OtherEvent,
+                Recurrence::Redelivery => admit_new(),
+            },
+            Some(claim) if work.is_other_than(&claim) => StepResult::OtherEvent,
+            Some(claim)
+                if claim.lease_left(now).is_some()
+                    || now < claim.first_at.saturating_add(millis(self.timing.window)) =>
+            {
+                StepResult::Goes
+            }
+            _ => admit_new(),
+        }
+    }
+
+    /// Returns the rejection of an event that is known to be new, if a limit has been reached.
+    pub(super) fn admit_new(&self, source: &Source) -> Option<Outcome> {
+        self.rejection(source, self.reached_limit(source))
+    }
+
+    /// Returns the limit, other than the tenant's rate, at which a new event would be rejected now.
+    fn reached_limit(&self, source: &Source) -> Option<OverloadLimit> {
+        match source.quota.is_backlog_full() {
+            true => Some(OverloadLimit::Backlog),
+            false => (!self.pressure.takes(&source.tenant)).then_some(OverloadLimit::Pressure),
+        }
+    }
+
+    /// Rejects a new event if a limit was `reached`. Otherwise counts it against the tenant's rate.
+    fn rejection(&self, source: &Source, reached: Option<OverloadLimit>) -> Option<Outcome> {
+        let (limit, retry_after) = if let Some(limit) = reached {
+            (limit, fastrand::u64(RETRY_AFTER))
+        } else {
+            let wait = source.quota.take().err()?;
+            self.pressure.give_back(&source.tenant);
+            (OverloadLimit::Rate, retry_after(wait))
+        };
+        if !source.policy.spills {
+            self.telemetry.limited(&source.metrics, limit.name());
+        }
+        Some(Outcome::Overloaded { retry_after, limit })
+    }
+}
+
+/// Returns a `Retry-After` in seconds that is no shorter than `wait`, with jitter.
+fn retry_after(wait: Duration) -> u64 {
+    wait.as_secs() + fastrand::u64(1..=*RETRY_AFTER.start())
+}

@@ -1,0 +1,234 @@
+//! Rejects deliveries that could not be authenticated, and reports the cause to the operator.
+//!
+//! Anyone can send such a delivery. Log lines are therefore sampled, diagnostic hints are computed only for rejections
+//! that are logged, and a log line never contains a secret, a signature or any part of the body. Every rejection is
+//! recorded in the reject log, whether or not it gets a log line.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use hookgate_backend::Backend;
+use hookgate_backend::delivery::redact::may_prove;
+use hookgate_backend::delivery::url::Url;
+use hookgate_backend::delivery::{Delivery, RejectKind};
+use hookgate_plugin_host::{Explanation, PluginFault};
+use hookgate_telemetry::target;
+use http::HeaderName;
+
+use super::{age, tolerates};
+use crate::outcome::Outcome;
+use crate::pipeline::Gateway;
+use crate::rejects::{RejectCause, RejectHints};
+use crate::tenants::{ReadySource, Source};
+
+/// The maximum number of header names in a log line, and the maximum length of each name in bytes.
+const MAX_NAMES: usize = 8;
+const MAX_NAME: usize = 64;
+
+impl RejectHints {
+    /// Diagnoses why the plugin rejected a delivery. `fuel` is the WebAssembly fuel that the rejecting call consumed.
+    pub(super) fn of(
+        kind: RejectKind,
+        ready: &ReadySource,
+        delivery: &Arc<Delivery>,
+        fuel: u64,
+    ) -> Self {
+        match kind {
+            RejectKind::BadSignature => Self::of_bad_signature(ready, delivery, fuel),
+            RejectKind::MissingSignature => Self {
+                has_headers: Some(credential_headers(delivery)),
+                ..Self::default()
+            },
+            _ => Self::default(),
+        }
+    }
+
+    fn of_bad_signature(ready: &ReadySource, delivery: &Arc<Delivery>, fuel: u64) -> Self {
+        let setup = &ready.setup;
+        let Explanation {
+            would_fit,
+            signs_path,
+            encoding,
+        } = ready.plugin.explain(delivery, setup, fuel);
+        let url = match &setup.public_url {
+            Some(told) => Some(delivery.shown_url(told)),
+            None => signs_path.then(|| Url::of(&delivery.target).shown()),
+        };
+        Self {
+            url,
+            would_fit,
+            odd_secret: Some(setup.odd_secrets.join("; ")).filter(|odd| !odd.is_empty()),
+            encoding,
+            ..Self::default()
+        }
+    }
+}
+
+/// Lists the request headers that could contain a signature or a token, such as another provider's headers or headers
+/// that a proxy renamed.
+fn credential_headers(delivery: &Delivery) -> String {
+    let names = delivery.headers.keys().filter(|name| may_prove(name));
+    let names = names
+        .map(HeaderName::as_str)
+        .filter(|name| name.len() <= MAX_NAME);
+    let names: Vec<_> = names.take(MAX_NAMES).collect();
+    match names.is_empty() {
+        true => "none that looks like a signature header".into(),
+        false => names.join(", "),
+    }
+}
+
+impl<B: Backend> Gateway<B> {
+    /// Rejects a delivery permanently.
+    pub(in crate::pipeline) fn reject(
+        &self,
+        source: &Source,
+        delivery: &Delivery,
+        kind: RejectKind,
+        reason: &str,
+    ) -> Outcome {
+        self.reject_with(source, delivery, kind, reason, RejectHints::default)
+    }
+
+    /// Rejects a delivery permanently. `clues` computes diagnostic hints, and is called only if the rejection is
+    /// logged.
+    pub(super) fn reject_with(
+        &self,
+        source: &Source,
+        delivery: &Delivery,
+        kind: RejectKind,
+        reason: &str,
+        clues: impl FnOnce() -> RejectHints,
+    ) -> Outcome {
+        self.telemetry.rejected(&source.metrics, kind.as_str());
+        let clues = source.metrics.refused(kind.as_str()).map(|line| {
+            let clues = clues();
+            tracing::info!(
+                target: target::PIPELINE,
+                kind = kind.as_str(),
+                reason,
+                url = clues.url,
+                would_fit = clues.would_fit,
+                odd_secret = clues.odd_secret,
+                encoding = clues.encoding,
+                has_headers = clues.has_headers,
+                left_out = line.left_out,
+                "rejected"
+            );
+            clues
+        });
+        let cause = RejectCause::explained(kind.as_str(), reason, clues);
+        self.refuse(source, delivery, cause, Outcome::Rejected(kind))
+    }
+
+    /// Rejects a delivery whose signed timestamp is outside the source's tolerance. While this gateway's clock is known
+    /// to be wrong, the rejection is temporary (503).
+    pub(super) fn stale(&self, source: &Source, delivery: &Delivery, signed_at: u64) -> Outcome {
+        let reason = how_stale(source, age(delivery, signed_at));
+        if self.clock_is_wrong.load(Ordering::Relaxed) {
+            if let Some(line) = source.metrics.refused("wrong-clock") {
+                tracing::warn!(
+                    target: target::PIPELINE,
+                    reason,
+                    left_out = line.left_out,
+                    "signed time is outside the tolerance, but this machine's clock is wrong: \
+                     refused with 503"
+                );
+            }
+            let reason = format!("{reason}, but this machine's clock is known to be wrong");
+            let cause = RejectCause::new("wrong-clock", &reason);
+            return self.refuse(source, delivery, cause, Outcome::Unavailable);
+        }
+        let units = [
+            ("milliseconds", signed_at / 1000),
+            ("seconds", signed_at.saturating_mul(1000)),
+        ];
+        let unit = units
+            .iter()
+            .find(|(_, at)| tolerates(source, age(delivery, *at)));
+        self.reject_with(source, delivery, RejectKind::Stale, &reason, || {
+            RejectHints {
+                would_fit: unit.map(|(unit, _)| format!("with the time read as {unit}")),
+                ..RejectHints::default()
+            }
+        })
+    }
+
+    /// Rejects a delivery with 503 because the source's options are inconsistent, so that no delivery can succeed.
+    #[cold]
+    pub(super) fn of_no_use(&self, source: &Source, delivery: &Delivery, reason: &str) -> Outcome {
+        self.telemetry.rejected(&source.metrics, "configuration");
+        if let Some(line) = source.metrics.refused("configuration") {
+            tracing::error!(
+                target: target::PIPELINE,
+                reason,
+                left_out = line.left_out,
+                "the source cannot work: refused with 503"
+            );
+        }
+        let cause = RejectCause::new("configuration", reason);
+        self.refuse(source, delivery, cause, Outcome::Unavailable)
+    }
+
+    /// Rejects a delivery for which the plugin failed to return a verdict.
+    pub(super) fn plugin_failed(
+        &self,
+        source: &Source,
+        ready: &ReadySource,
+        delivery: &Delivery,
+        fault: &PluginFault,
+    ) -> Outcome {
+        let refuse = |kind, outcome| {
+            let cause = RejectCause::new(kind, &fault.to_string());
+            self.refuse(source, delivery, cause, outcome)
+        };
+        let plugin = &ready.plugin.manifest().name;
+        let of_sender = match fault {
+            PluginFault::TooCostly { .. } => Some((Outcome::TooLarge, "refused with 413")),
+            PluginFault::Exhausted { .. } => Some((
+                Outcome::PluginFault,
+                "refused for now; if it is genuine, raise `plugins.fuel` and `plugins.memory`",
+            )),
+            _ => None,
+        };
+        if let Some((outcome, hint)) = of_sender {
+            self.telemetry.rejected(&source.metrics, fault.kind());
+            if let Some(line) = source.metrics.refused(fault.kind()) {
+                tracing::warn!(
+                    target: target::PIPELINE,
+                    %plugin, %fault, left_out = line.left_out, "{hint}"
+                );
+            }
+            return refuse(fault.kind(), outcome);
+        }
+        self.telemetry.plugin_fault(plugin, fault.kind());
+        if let Some(line) = source.metrics.refused("plugin-fault") {
+            tracing::warn!(
+                target: target::PIPELINE,
+                %plugin, %fault, left_out = line.left_out,
+                "plugin failed"
+            );
+        }
+        match fault.is_temporary() {
+            true => refuse("plugin-fault", Outcome::PluginSlow),
+            false => refuse("plugin-fault", Outcome::PluginFault),
+        }
+    }
+}
+
+/// Describes how far a signed timestamp is in the past or future, and by how much it exceeds the source's limit.
+fn how_stale(source: &Source, age: i128) -> String {
+    let seconds = |ms: u128| format!("{}.{} s", ms / 1000, ms % 1000 / 100);
+    let (what, key, limit) = if age < 0 {
+        ("in the future", "max_future", source.policy.max_future)
+    } else {
+        ("ago", "max_age", source.policy.max_age)
+    };
+    let age = age.unsigned_abs();
+    format!(
+        "signed {} {what}, {} more than `{key}` of {} s allows",
+        seconds(age),
+        seconds(age.saturating_sub(limit.as_millis())),
+        limit.as_secs()
+    )
+}

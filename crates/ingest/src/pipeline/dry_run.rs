@@ -1,0 +1,57 @@
+//! Builds the message of a delivery without claiming or queueing its event, for `hookgate routes test`.
+
+use std::sync::Arc;
+
+use hookgate_backend::Backend;
+use hookgate_backend::delivery::{Delivery, Message, Verdict};
+use tokio::time::Instant;
+
+use super::identify::AuthenticatedDelivery;
+use super::{Gateway, LARGE_PLUGIN_WAIT};
+use crate::tenants::Source;
+
+impl<B: Backend> Gateway<B> {
+    /// Authenticates and identifies a delivery at its `received_at`. A handshake is never confirmed. The error explains why
+    /// there is no event, and may quote the request.
+    pub async fn dry_run(
+        &self,
+        source: &Arc<Source>,
+        delivery: Arc<Delivery>,
+    ) -> Result<Message, String> {
+        let ready = source
+            .state
+            .as_ref()
+            .map_err(|state| state.reason.clone())?;
+        let (arrived, received_at) = (Instant::now(), delivery.received_at);
+        let handled = self
+            .call_plugin(source, ready, &delivery, arrived + LARGE_PLUGIN_WAIT)
+            .await
+            .map_err(|_| "its verification timed out".to_owned())?
+            .map_err(|fault| format!("the plugin failed: {fault}"))?;
+        let event = match handled.verdict {
+            Verdict::Accept(event) => event,
+            Verdict::Respond(_) => return Err("it is a handshake, not an event".into()),
+            Verdict::Reject(rejection) => {
+                return Err(format!("the plugin rejects it: {}", rejection.reason));
+            }
+        };
+        if event
+            .signed_at
+            .is_some_and(|at| !self.is_timely(source, &delivery, at))
+        {
+            return Err("its signature was too old or too new when it arrived".into());
+        }
+        let authenticated = AuthenticatedDelivery {
+            delivery,
+            event,
+            verified: handled.verified,
+            arrived,
+            hold: Arc::new(()),
+        };
+        let work = self
+            .identify(source, ready, authenticated)
+            .map_err(|_| "it has no event id".to_owned())?;
+        let grant = work.first_grant("", received_at);
+        Ok(work.envelope(&grant, false).message())
+    }
+}

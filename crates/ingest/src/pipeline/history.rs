@@ -1,0 +1,136 @@
+//! Records accepted events and duplicates in the history. Rejections are recorded by the reject log.
+
+use bytes::Bytes;
+use hookgate_backend::Backend;
+use hookgate_backend::delivery::{Delivery, Message, Verification, redact};
+use hookgate_history::{DeliveryRecord, EventRecord};
+use hookgate_net::body::multipart;
+use hookgate_plugin_host::json::{self, JsonValue};
+use hookgate_process::log::LogContext;
+use hookgate_template::{FORM, charset, form_to_json};
+use http::HeaderMap;
+use http::header::CONTENT_TYPE;
+use uuid::Uuid;
+
+use super::{Gateway, PendingEvent};
+use crate::tenants::Source;
+
+/// Converts a form, or a body in another charset, to the JSON that a filter would see as `body`.
+fn as_json(headers: &HeaderMap, body: Bytes) -> Bytes {
+    let content_type = headers
+        .get(CONTENT_TYPE)
+        .and_then(|value| value.to_str().ok())
+        .unwrap_or_default();
+    let (content_type, converted) = match multipart::typed_fields(headers, &body) {
+        Some(fields) => (
+            FORM,
+            Some(charset::multipart_to_form(content_type, &fields)),
+        ),
+        None => (content_type, charset::to_utf8(content_type, &body)),
+    };
+    let body = converted.map_or(body, Bytes::from);
+    form_to_json(content_type, &body).map_or(body, Bytes::from)
+}
+
+impl<B: Backend> Gateway<B> {
+    /// Returns the values of the source's `search` pointers. Objects, arrays and null cannot be searched for.
+    pub(super) fn search_fields(
+        &self,
+        source: &Source,
+        delivery: &Delivery,
+        verified: &Verification,
+    ) -> Vec<(String, String)> {
+        let pointers = &source.policy.history.fields;
+        if pointers.is_empty() || !self.history.is_enabled() {
+            return Vec::new();
+        }
+        let body = redact::body(
+            verified.decoded.as_ref().unwrap_or(&delivery.body),
+            &verified.tokens,
+        );
+        // Decoding the charset can reveal a token.
+        let body = redact::body(&as_json(&delivery.headers, body), &verified.tokens);
+        let values = pointers.iter().zip(json::lookup(&body, pointers));
+        let fields = values.filter_map(|(pointer, value)| match value.ok()?? {
+            JsonValue::Text(text) | JsonValue::Number(text) => Some((pointer.clone(), text)),
+            JsonValue::Boolean(truth) => Some((pointer.clone(), truth.to_string())),
+            JsonValue::Null | JsonValue::Raw(_) => None,
+        });
+        fields.collect()
+    }
+
+    /// Records an event whose message is in the queue.
+    pub(super) fn record_queued(&self, work: &PendingEvent, message: Message) {
+        if work.prepared.is_some() && message.object().is_some() {
+            self.telemetry.payloads.large_events.inc();
+        }
+        if self.history.is_enabled() {
+            self.history.event(EventRecord {
+                message,
+                queued_at: self.clock.wall_ms(),
+                fields: work.search_fields.clone(),
+            });
+        }
+    }
+
+    /// Records a delivery of an event that was accepted earlier. `id` is the event's `ce-id`.
+    pub(super) fn record_duplicate(&self, source: &Source, delivery: Uuid, id: &str) {
+        if self.history.samples_duplicate(source.names(), id) {
+            let source = format!("{}/{}", source.tenant, source.name);
+            self.history.delivery(DeliveryRecord {
+                delivery,
+                source,
+                id: id.to_owned(),
+                rejection: serde_json::json!({ "sender": LogContext::current_sender() })
+                    .to_string()
+                    .into(),
+                ..DeliveryRecord::default()
+            });
+        }
+    }
+
+    /// Returns the sender's address if the history will read it from the message.
+    pub(super) fn recorded_sender(&self, source: &Source) -> Option<std::net::IpAddr> {
+        (self.history.is_enabled() && !source.policy.history.is_metadata_only)
+            .then(LogContext::current_sender)?
+    }
+
+    /// Returns an event's `ce-id` if the history will need it after the event has been moved or dropped.
+    pub(super) fn recorded_id(&self, work: &PendingEvent) -> String {
+        match self.history.is_enabled() {
+            true => work.key.public_id().to_owned(),
+            false => String::new(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn search_reads_forms_and_charsets_as_filters_do() {
+        for (content_type, body) in [
+            (FORM, &b"city=M%C3%A1laga"[..]),
+            (FORM, b"charset=windows-1252&city=M%E1laga"),
+            (FORM, b"payload=%7B%22city%22:%22M%C3%A1laga%22%7D"),
+            (FORM, b"{\"city\":\"M\xc3\xa1laga\"}"),
+            (
+                "application/json; charset=latin1",
+                b"{\"city\":\"M\xe1laga\"}",
+            ),
+            (
+                "multipart/form-data; boundary=b",
+                b"--b\r\nContent-Disposition: form-data; name=city\r\n\r\nM\xc3\xa1laga\r\n--b--",
+            ),
+        ] {
+            let headers = HeaderMap::from_iter([(CONTENT_TYPE, content_type.parse().unwrap())]);
+            let found = json::lookup(&as_json(&headers, body.into()), &["/city"]);
+            assert!(
+                matches!(&found[0], Ok(Some(JsonValue::Text(city))) if city == "Málaga"),
+                "{}",
+                body.escape_ascii()
+            );
+        }
+    }
+}

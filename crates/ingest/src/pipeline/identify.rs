@@ -1,0 +1,404 @@
+//! Derives the key of an authenticated event from its id or, if it has no id, from its content. A delivery that has
+//! neither is always a new event.
+//!
+//! Losing an event is far worse than delivering it twice. Two deliveries with the same id and different content are
+//! therefore treated as different events, unless the source is configured otherwise. This module logs and updates
+//! metrics, but never calls the claim store or the queue.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use data_encoding::HEXLOWER;
+use hookgate_backend::Backend;
+use hookgate_backend::delivery::identity::event_id;
+use hookgate_backend::delivery::message::Flags;
+use hookgate_backend::delivery::url::in_told_order;
+use hookgate_backend::delivery::{
+    Delivery, Event, EventId, EventKey, EventPart, Fingerprint, Identity, RejectKind, Response,
+    Verification, redact,
+};
+use hookgate_backend::store::{Claim, ContentDigests};
+use hookgate_plugin_host::crypto::{self, Sha256};
+use hookgate_plugin_host::json;
+use hookgate_process::clock::millis;
+use hookgate_telemetry::target;
+use tokio::time::Instant;
+
+use super::{DeliveryResource, Gateway, PendingEvent};
+use crate::outcome::Outcome;
+use crate::tenants::{IdentityRules, NoEventId, ReadySource, RepeatPolicy, SameIdPolicy, Source};
+
+/// How a delivery relates to a previously accepted event with the same key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Recurrence {
+    /// A duplicate of the accepted event.
+    Copy,
+    /// A different event with the same id but different content.
+    OtherEvent,
+    /// The same event, arriving so long after its acceptance that it counts as a manually requested redelivery.
+    Redelivery,
+}
+
+/// An authenticated delivery whose event key has not been derived yet.
+pub(super) struct AuthenticatedDelivery {
+    pub(super) delivery: Arc<Delivery>,
+    pub(super) event: Event,
+    pub(super) verified: Verification,
+    pub(super) arrived: Instant,
+    pub(super) hold: DeliveryResource,
+}
+
+impl<B: Backend> Gateway<B> {
+    /// Derives the event key and every other property that does not depend on the contents of the claim store.
+    pub(super) fn identify(
+        &self,
+        source: &Arc<Source>,
+        ready: &ReadySource,
+        authenticated: AuthenticatedDelivery,
+    ) -> Result<PendingEvent, Outcome> {
+        let AuthenticatedDelivery {
+            delivery,
+            mut event,
+            verified,
+            arrived,
+            hold,
+        } = authenticated;
+        let (policy, rules) = (&source.policy, &ready.identity);
+        let delivers_repeats = policy.repeat == RepeatPolicy::Deliver;
+        if event.id.is_none() && !delivers_repeats && policy.no_event_id == NoEventId::Reject {
+            return Err(self.reject(source, &delivery, RejectKind::NoEventId, "no event id"));
+        }
+        // An empty id means that the delivery has an id that the plugin cannot read. The event is then identified by
+        // its content.
+        event.id = event.id.filter(|id| !id.is_empty());
+        if let Some(locator) = &rules.ordering_key
+            && let Some(chosen) = locator.find(&delivery, &verified)
+        {
+            // Like an id, a very long key is replaced by its digest.
+            event.ordering_key = event_id(&chosen).map(String::from);
+        }
+        let given = event.id.as_deref().filter(|_| !rules.id_per_attempt);
+        let is_single = delivers_repeats
+            || (given.is_none() && !has_content(&delivery, &event, &verified, rules));
+        let id = if is_single {
+            event_id(&delivery.id.to_string())
+        } else {
+            given.and_then(event_id)
+        };
+        let (fingerprint, content) = content(&delivery, &event, &verified, rules);
+        let delivery = redact::maskable(delivery, &verified);
+        let by_content = id.is_none();
+        let (identity, ttl) = match id {
+            Some(id) if policy.same_id == SameIdPolicy::Distinct && !is_single => {
+                (Identity::Distinct(id, fingerprint), self.claim_ttl(source))
+            }
+            Some(id) => (Identity::Id(id), self.claim_ttl(source)),
+            None => (
+                Identity::Id(EventId::of_digest(fingerprint.0)),
+                policy.content_ttl,
+            ),
+        };
+        let key = EventKey::new(source.tenant.clone(), source.name.clone(), identity);
+        let given = event.response.clone();
+        let status = ready.plugin.manifest().accepted_status;
+        let mut work = PendingEvent {
+            source: Arc::clone(source),
+            group: key.group_id(policy.ordering, event.ordering_key.as_deref()),
+            response: given.unwrap_or_else(|| default_response(&key, &delivery, status)),
+            fingerprint,
+            content,
+            by_content,
+            is_single,
+            flags: Flags {
+                metadata_only: policy.history.is_metadata_only,
+                ..Flags::default()
+            },
+            search_fields: self.search_fields(source, &delivery, &verified),
+            is_body_signed: verified.covers_body(&rules.unsigned),
+            tokens: verified.tokens,
+            ttl,
+            deadline: arrived + policy.answer_deadline,
+            delivery,
+            event,
+            key,
+            sender: self.recorded_sender(source),
+            prepared: None,
+            _hold: hold,
+        };
+        work.flags.same_content =
+            rules.unsigned.contains(&EventPart::Id) && self.is_under_other_id(&work);
+        self.prepare_if_large(&mut work);
+        Ok(work)
+    }
+
+    /// Returns the claim TTL for an event that has an id.
+    fn claim_ttl(&self, source: &Source) -> Duration {
+        let ttl = source.policy.claim_ttl;
+        if !source.policy.claim_ttl_follows_queue {
+            return ttl;
+        }
+        ttl.max(self.queue_limits.load().claims_live)
+    }
+
+    /// Switches an event whose id belongs to another event to a key that is derived from both its id and its content.
+    ///
+    /// Fails if the event already has such a key, because the stored record then contradicts its own key and cannot
+    /// belong to any event.
+    pub(super) fn rename(&self, work: &mut PendingEvent) -> Result<(), Outcome> {
+        if let Identity::Distinct(..) = work.key.identity() {
+            let key = work.key.claim_key();
+            tracing::error!(target: target::PIPELINE, key, "the claim for this key has different content");
+            return Err(Outcome::Unavailable);
+        }
+        let id = work.event.id.as_deref().unwrap_or("none");
+        tracing::warn!(
+            target: target::PIPELINE,
+            id,
+            hint = "the delivery is sent as a separate, flagged event; `same_id_other_body = \
+                \"duplicate\"` treats such deliveries as duplicates",
+            "known id, other body"
+        );
+        self.telemetry.same_id(&work.source.metrics);
+        work.flags.same_id = true;
+        work.make_distinct();
+        Ok(())
+    }
+
+    /// Classifies a delivery by comparing it with the claim of a previously accepted event.
+    pub(super) fn known(&self, work: &PendingEvent, claim: &Claim) -> Recurrence {
+        if work.is_other_than(claim) {
+            return Recurrence::OtherEvent;
+        }
+        let after = work.source.policy.redelivery_after.zip(claim.accepted_at);
+        let time = || work.time(self.clock.wall_ms());
+        let redelivers = after.is_some_and(|(after, at)| time() > at.saturating_add(millis(after)));
+        // Equal content is a new event after the TTL. If either delivery was spilled, the claim may not have expired yet.
+        let is_past_ttl = work.by_content
+            && self.payloads.is_some()
+            && claim
+                .accepted_at
+                .is_some_and(|at| time().abs_diff(at) / 1000 > work.ttl.as_secs());
+        if redelivers || is_past_ttl {
+            Recurrence::Redelivery
+        } else {
+            Recurrence::Copy
+        }
+    }
+
+    /// Logs and counts that a previously accepted event is sent again because of the `redelivery` option.
+    pub(super) fn tell_redelivered(&self, work: &PendingEvent) {
+        let id = work.event.id.as_deref().unwrap_or("none");
+        self.telemetry.redelivered(&work.source.metrics);
+        tracing::info!(target: target::PIPELINE, id, hint = "sent again because of `redelivery`", "redelivered");
+    }
+
+    /// Returns the outcome for a duplicate. If its content differs from the accepted event's, it is being dropped only
+    /// because of its id, so it is also counted and logged as a warning.
+    pub(super) fn duplicate(&self, work: &PendingEvent, claim: Claim) -> Outcome {
+        let id = work.event.id.as_deref().unwrap_or("none");
+        if work.content.is_of(&claim) {
+            tracing::debug!(
+                target: target::PIPELINE,
+                id, event = work.key.public_id(), "a duplicate, not sent"
+            );
+        } else {
+            self.telemetry.same_id(&work.source.metrics);
+            tracing::warn!(
+                target: target::PIPELINE,
+                id,
+                hint = "the delivery is dropped as a duplicate because of the source's \
+                    `same_id_other_body` setting",
+                "known id, other body"
+            );
+        }
+        // A spilled delivery may have been queued by its own first attempt, or by another gateway.
+        if !work.flags.spilled || claim.response.as_ref() != Some(&work.response) {
+            self.record_duplicate(&work.source, work.delivery.id, work.key.public_id());
+        }
+        Outcome::Duplicate(claim.response.unwrap_or_else(|| work.response.clone()))
+    }
+}
+
+impl PendingEvent {
+    /// Replaces the event key with one that is derived from both the id and the content.
+    pub(super) fn make_distinct(&mut self) {
+        let Identity::Id(id) = self.key.identity() else {
+            return;
+        };
+        let identity = Identity::Distinct(id.clone(), self.fingerprint);
+        let (tenant, name) = (self.source.tenant.clone(), self.source.name.clone());
+        self.key = EventKey::new(tenant, name, identity);
+        let ordering_key = self.event.ordering_key.as_deref();
+        self.group = self.key.group_id(self.source.policy.ordering, ordering_key);
+        if self.event.response.is_none() {
+            let status = self.response.status;
+            self.response = default_response(&self.key, &self.delivery, status);
+        }
+    }
+
+    /// Returns whether a claim record belongs to a different event that has the same id.
+    pub(super) fn is_other_than(&self, claim: &Claim) -> bool {
+        self.source.policy.same_id != SameIdPolicy::Alone && !self.content.is_of(claim)
+    }
+}
+
+/// Returns whether any part of the [`content`] could distinguish the event from the source's other events.
+fn has_content(
+    delivery: &Delivery,
+    event: &Event,
+    verified: &Verification,
+    rules: &IdentityRules,
+) -> bool {
+    let is_filled = |bytes: &[u8]| !bytes.trim_ascii().is_empty();
+    let body: &[u8] = verified.decoded.as_ref().unwrap_or(&delivery.body);
+    if is_filled(body) || verified.content.is_some() {
+        return true;
+    }
+    let has_query = delivery.query().is_some_and(|query| {
+        let configured = rules.told_query.as_deref();
+        let query = in_told_order(configured, query);
+        let query = redact::query(query, &verified.tokens, &rules.hidden_parameters);
+        let constant = configured.unwrap_or_default();
+        query.split('&').any(|parameter| {
+            !parameter.is_empty() && !constant.split('&').any(|known| known == parameter)
+        })
+    });
+    let names = rules.content_headers.iter();
+    let mut headers = names.flat_map(|name| delivery.headers.get_all(name));
+    has_query
+        || !delivery.rest.trim_matches('/').is_empty()
+        || headers.any(|value| is_filled(value.as_bytes()))
+        || event
+            .extra
+            .iter()
+            .any(|(_, value)| is_filled(value.as_bytes()))
+}
+
+/// Returns the digest of the event's content, and the forms of that digest that claim records store.
+///
+/// For a plain POST, the digest is the SHA-256 of the body, as in release 0.1.0. If the request or the plugin's
+/// manifest adds to the content or excludes some of it, the digest covers a list of parts. Each part is prefixed with
+/// its name and length, so that different lists of parts never produce the same input.
+fn content(
+    delivery: &Delivery,
+    event: &Event,
+    verified: &Verification,
+    rules: &IdentityRules,
+) -> (Fingerprint, ContentDigests) {
+    // If the signature covers only selected fields, the rest of the request is not content, because anyone could change
+    // it.
+    let is_whole = verified.content.is_none();
+    let query = delivery.query().filter(|_| is_whole);
+    let query = query.map(|came| in_told_order(rules.told_query.as_deref(), came));
+    let query = query.map(|query| redact::query(query, &verified.tokens, &rules.hidden_parameters));
+    let query = query.filter(|query| !query.is_empty());
+    let rest = Some(delivery.rest.as_str()).filter(|rest| is_whole && !rest.is_empty());
+    let has_more = delivery.method != http::Method::POST || rest.is_some() || query.is_some();
+    let is_plain = !has_more
+        && is_whole
+        && verified.decoded.is_none()
+        && rules.varying.is_empty()
+        && rules.content_headers.is_empty();
+    let body = crypto::sha256(&delivery.body);
+    if is_plain {
+        let (digest, of_version_1) = match event.extra.as_slice() {
+            [] => (body, None),
+            extra => (
+                with_extra(&delivery.body, extra),
+                Some(HEXLOWER.encode(&body)),
+            ),
+        };
+        let content = ContentDigests {
+            digest: HEXLOWER.encode(&digest),
+            of_version_1,
+        };
+        return (Fingerprint(digest), content);
+    }
+    let mut digest = Sha256::new();
+    let mut part = |kind: &str, pieces: &[&[u8]]| {
+        length_prefixed(&mut digest, &[kind.as_bytes()]);
+        length_prefixed(&mut digest, pieces);
+    };
+    if delivery.method != http::Method::POST {
+        part("method", &[delivery.method.as_str().as_bytes()]);
+    }
+    if let Some(rest) = rest {
+        part("path", &[rest.as_bytes()]);
+    }
+    if let Some(query) = &query {
+        part("query", &[query.as_bytes()]);
+    }
+    for name in &rules.content_headers {
+        for value in delivery.headers.get_all(name) {
+            part(name.as_str(), &[value.as_bytes()]);
+        }
+    }
+    for (name, value) in &event.extra {
+        part("extra", &[name.as_bytes()]);
+        part("value", &[value.as_bytes()]);
+    }
+    if let Some(content) = &verified.content {
+        part("content", &[content]);
+    } else {
+        // Use the decompressed body, because a retry may be compressed to different bytes.
+        let body = verified.decoded.as_ref().unwrap_or(&delivery.body);
+        part("body", &json::without(body, &rules.varying));
+    }
+    let fingerprint = Fingerprint(digest.finish());
+    // Version 1 records store only the digest of the raw body. If the method, path or query is also content, use an
+    // empty digest, which matches no such record.
+    let of_version_1 = if has_more {
+        String::new()
+    } else {
+        HEXLOWER.encode(&body)
+    };
+    let content = ContentDigests {
+        digest: fingerprint.hex(),
+        of_version_1: Some(of_version_1),
+    };
+    (fingerprint, content)
+}
+
+/// Returns the digest of a body and the plugin's `extra` values, computed as in release 0.1.0.
+fn with_extra(body: &[u8], extra: &[(String, String)]) -> [u8; 32] {
+    let mut digest = Sha256::new();
+    let texts = extra.iter().flat_map(|(name, value)| [name, value]);
+    for part in std::iter::once(body).chain(texts.map(String::as_bytes)) {
+        // The configuration limits bodies to far less than 4 GiB.
+        digest.update(&u32::try_from(part.len()).unwrap_or(u32::MAX).to_be_bytes());
+        digest.update(part);
+    }
+    digest.finish()
+}
+
+/// Feeds the total length of `pieces` into the digest, followed by their concatenation.
+fn length_prefixed(digest: &mut Sha256, pieces: &[&[u8]]) {
+    let length: usize = pieces.iter().map(|piece| piece.len()).sum();
+    digest.update(&(length as u64).to_be_bytes());
+    for piece in pieces {
+        digest.update(piece);
+    }
+}
+
+/// Returns the response to an accepted event for which the plugin did not supply one.
+fn default_response(key: &EventKey, delivery: &Delivery, status: Option<u16>) -> Response {
+    #[derive(serde::Serialize)]
+    struct Ids<'a> {
+        delivery_id: uuid::Uuid,
+        event_id: &'a str,
+    }
+    let ids = Ids {
+        delivery_id: delivery.id,
+        event_id: key.public_id(),
+    };
+    // Serializing a UUID and a string cannot fail.
+    let body = serde_json::to_vec(&ids).unwrap_or_default();
+    Response {
+        status,
+        headers: vec![("content-type".into(), "application/json".into())],
+        body: body.into(),
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,206 @@
+use bytes::Bytes;
+use hookgate_backend::delivery::CarriedSecret;
+use http::{HeaderMap, HeaderValue, Method};
+
+use super::*;
+
+fn delivery(body: &str) -> Delivery {
+    Delivery {
+        id: uuid::Uuid::nil(),
+        received_at: 0,
+        method: Method::POST,
+        target: "/in/t/s".into(),
+        rest: String::new(),
+        headers: HeaderMap::new(),
+        body: Bytes::from(body.to_owned()),
+    }
+}
+
+fn of(delivery: &Delivery, rules: &IdentityRules) -> Fingerprint {
+    content(delivery, &Event::default(), &Verification::default(), rules).0
+}
+
+fn extra(pairs: &[(&str, &str)]) -> Event {
+    let pairs = pairs.iter();
+    Event {
+        extra: pairs
+            .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))
+            .collect(),
+        ..Event::default()
+    }
+}
+
+/// The digests must equal those of release 0.1.0, so that its claim records and deduplication ids remain valid.
+#[test]
+fn a_plain_deliverys_content_is_what_release_0_1_0_made_of_it() {
+    let rules = IdentityRules::default();
+    let hex = |event: &Event| {
+        let (fingerprint, content) =
+            content(&delivery("{}"), event, &Verification::default(), &rules);
+        assert_eq!(content.digest, fingerprint.hex());
+        (fingerprint.hex(), content.in_version(1).to_owned())
+    };
+    // printf '{}' | sha256sum
+    let body = "44136fa355b3678a1146ad16f7e8649e94fb4fc21fe77e8310c060f61caaff8a";
+    assert_eq!(hex(&Event::default()), (body.into(), body.into()));
+    // printf '\0\0\0\2{}\0\0\0\1a\0\0\0\0011' | sha256sum
+    let with_extra = hex(&extra(&[("a", "1")]));
+    assert_eq!(with_extra.1, body);
+    assert_eq!(
+        with_extra.0,
+        "7abe079a0068eedbe213dce49d13a3ab27b9bdee8a701689c8d90b56aaa82e0a"
+    );
+}
+
+#[test]
+fn everything_that_was_authenticated_is_content() {
+    let rules = IdentityRules {
+        content_headers: vec!["x-number".parse().unwrap()],
+        ..IdentityRules::default()
+    };
+    let plain = delivery("{}");
+    let mut get = delivery("{}");
+    get.method = Method::GET;
+    let mut query = delivery("{}");
+    query.target = "/in/t/s?a=1".into();
+    let mut path = delivery("{}");
+    path.rest = "/a".into();
+    let with = |name: &'static str| {
+        let mut delivery = delivery("{}");
+        delivery.headers.insert(name, HeaderValue::from_static("1"));
+        delivery
+    };
+    assert_eq!(of(&with("x-other"), &rules), of(&plain, &rules));
+    let named = with("x-number");
+    let all = [&plain, &get, &query, &path, &named, &delivery("{ }")].map(|of_| of(of_, &rules));
+    let more = content(
+        &plain,
+        &extra(&[("a", "1")]),
+        &Verification::default(),
+        &rules,
+    )
+    .0;
+    let all: std::collections::HashSet<_> = all.into_iter().chain([more]).collect();
+    assert_eq!(all.len(), 7);
+}
+
+#[test]
+fn a_record_of_version_one_says_nothing_of_what_is_beside_the_body() {
+    let rules = IdentityRules {
+        varying: vec!["/n".into()],
+        ..IdentityRules::default()
+    };
+    let in_version_1 = |delivery: &Delivery| {
+        let (_, content) = content(
+            delivery,
+            &Event::default(),
+            &Verification::default(),
+            &rules,
+        );
+        content.in_version(1).to_owned()
+    };
+    let mut asked = delivery("{}");
+    assert_eq!(in_version_1(&asked).len(), 64);
+    asked.target = "/in/t/s?a=1".into();
+    assert_eq!(in_version_1(&asked), "");
+}
+
+#[test]
+fn what_changes_from_attempt_to_attempt_is_no_content() {
+    let rules = IdentityRules {
+        varying: vec!["/pending".into(), "/0/attempt".into(), "/a/pending".into()],
+        ..IdentityRules::default()
+    };
+    let same = [
+        (r#"{"a":2,"pending":1}"#, r#"{"a":2,"pending":0}"#),
+        (r#"{"a":2,"pending":1}"#, r#"{"a":2}"#),
+        (r#"[{"attempt":0}]"#, r#"[{"attempt":17}]"#),
+    ];
+    for (one, two) in same {
+        let both = [one, two].map(|text| of(&delivery(text), &rules));
+        assert_eq!(both[0], both[1], "{one} {two}");
+    }
+    let other = [
+        (r#"{"pending":1,"a":2}"#, r#"{"pending":1,"a":3}"#),
+        (r#"{"pending":1}"#, r#"{"pending":1,"pending":2}"#),
+        (r#"{"pending":1}"#, r#"{"pendin":1}"#),
+        // JSON inside a string value is not parsed, so nothing is excluded from it.
+        (r#"{"a":"{\"pending\":1}"}"#, r#"{"a":"{\"pending\":2}"}"#),
+    ];
+    for (one, two) in other {
+        let both = [one, two].map(|text| of(&delivery(text), &rules));
+        assert_ne!(both[0], both[1], "{one} {two}");
+    }
+}
+
+#[test]
+fn verified_content_takes_the_requests_place() {
+    let of = |body: &str, target: &str, verified: u8| {
+        let verified = Verification {
+            content: Some([verified; 32]),
+            ..Verification::default()
+        };
+        let mut delivery = delivery(body);
+        delivery.target = target.into();
+        let rules = IdentityRules::default();
+        content(&delivery, &Event::default(), &verified, &rules).0
+    };
+    assert_eq!(of("{}", "/in/t/s", 7), of("{ }", "/in/t/s?a=1", 7));
+    assert_ne!(of("{}", "/in/t/s", 7), of("{}", "/in/t/s", 8));
+}
+
+#[test]
+fn tokens_and_signatures_in_a_query_make_no_other_event() {
+    let with = |token: &str, signature: &str| {
+        let mut delivery = delivery("{}");
+        delivery.target = format!("/in/t/s?secret={token}&signature={signature}");
+        let verified = Verification {
+            tokens: vec![CarriedSecret(token.as_bytes().to_vec().into())],
+            ..Verification::default()
+        };
+        let rules = IdentityRules {
+            hidden_parameters: vec!["signature".into()],
+            ..IdentityRules::default()
+        };
+        content(&delivery, &Event::default(), &verified, &rules).0
+    };
+    let plain = of(&delivery("{}"), &IdentityRules::default());
+    assert_eq!(with("the-old-token-16", "aa"), plain);
+    assert_eq!(with("the-new-token-16", "bb"), plain);
+}
+
+#[test]
+fn only_parts_that_can_distinguish_events_count_as_content() {
+    let rules = IdentityRules {
+        content_headers: vec!["x-number".parse().unwrap()],
+        hidden_parameters: vec!["token".into()],
+        told_query: Some("a=1&b=2".into()),
+        ..IdentityRules::default()
+    };
+    let event = Event::default();
+    let mut verified = Verification::default();
+    for (rest, query, number, expected) in [
+        ("", "", "", false),
+        ("/", "?", " ", false),
+        ("", "?token=t", "", false),
+        ("", "?b=2&token=t&a=1", "", false),
+        ("", "?a=1&b=2&text=hi", "", true),
+        ("/orders/1", "", "", true),
+        ("", "", "1", true),
+    ] {
+        let mut get = delivery("");
+        get.method = Method::GET;
+        get.target = format!("/in/t/s{rest}{query}");
+        get.rest = rest.into();
+        get.headers
+            .insert("x-number", HeaderValue::from_static(number));
+        let found = has_content(&get, &event, &verified, &rules);
+        assert_eq!(found, expected, "{rest}{query} {number}");
+    }
+    let with_extra = extra(&[("a", "1")]);
+    assert!(has_content(&delivery(""), &with_extra, &verified, &rules));
+    verified.decoded = Some(Bytes::new());
+    assert!(!has_content(&delivery("gzip"), &event, &verified, &rules));
+    verified.content = Some([0; 32]);
+    assert!(has_content(&delivery(""), &event, &verified, &rules));
+}

@@ -1,0 +1,150 @@
+//! Stores a body that is too large for the queue in the payload store.
+//!
+//! The object is written after admission, so that a rejected event stores nothing, and before the claim, so that the upload
+//! does not use up the lease.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use hookgate_backend::Backend;
+use hookgate_backend::delivery::Message;
+use hookgate_backend::failpoint;
+use hookgate_message::{MAX_LARGE_BODY, MAX_MESSAGE, ObjectDigest, is_queue_text};
+use hookgate_payloads::sha256_hex;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+use super::identify::AuthenticatedDelivery;
+use super::offload::blocking;
+use super::{Gateway, PendingEvent, PreparedMessage};
+use crate::outcome::Outcome;
+use crate::tenants::Source;
+
+/// An upper bound on the size of a message's attributes, apart from the path and the query.
+const ATTRIBUTES: usize = 96 << 10;
+
+/// The number of bytes by which the claim can lengthen a message, with another id, generation and flags.
+const GROWTH: usize = 256;
+
+/// The time that is added to the response deadline for each MiB of an object.
+const UPLOAD_PER_MIB: Duration = Duration::from_millis(200);
+
+/// Limits the large bodies that have a second copy in memory to the size of one maximum body.
+pub(super) struct CopyBudget(Arc<Semaphore>);
+
+impl Default for CopyBudget {
+    fn default() -> Self {
+        Self(Arc::new(Semaphore::new(MAX_LARGE_BODY)))
+    }
+}
+
+impl CopyBudget {
+    /// Waits for room to copy a body. A small body needs none.
+    pub(super) async fn reserve(&self, bytes: usize) -> Option<OwnedSemaphorePermit> {
+        let permits = u32::try_from(bytes.min(MAX_LARGE_BODY))
+            .ok()
+            .filter(|_| bytes > MAX_MESSAGE)?;
+        Arc::clone(&self.0).acquire_many_owned(permits).await.ok()
+    }
+}
+
+impl PendingEvent {
+    /// Returns the message that the first owner of the event would send, with its whole body.
+    pub(super) fn first_message(&self) -> Message {
+        self.prepared.as_ref().map_or_else(
+            || self.envelope(&self.first_grant("", 0), false).message(),
+            |prepared| prepared.message.clone(),
+        )
+    }
+}
+
+impl<B: Backend> Gateway<B> {
+    /// Identifies the event of a large body on another thread. The response deadline starts once there is memory for its message.
+    pub(super) async fn identify_large(
+        self: &Arc<Self>,
+        source: &Arc<Source>,
+        mut authenticated: AuthenticatedDelivery,
+    ) -> Result<PendingEvent, Outcome> {
+        let body = authenticated.delivery.body.clone();
+        let size = body.len();
+        if !blocking(size, move || is_queue_text(&body)).await? {
+            // The provider of a source that spills would not send the event again.
+            let limit = if source.policy.spills {
+                Duration::MAX
+            } else {
+                super::LARGE_PLUGIN_WAIT
+            };
+            let copy = tokio::time::timeout(limit, self.base64_copies.reserve(size)).await;
+            let copy = copy.map_err(|_| {
+                self.not_now(
+                    source,
+                    &authenticated.delivery,
+                    "no-memory",
+                    "other large bodies are using the memory for base64",
+                )
+            })?;
+            authenticated.hold = Arc::new((authenticated.hold, copy));
+        }
+        authenticated.arrived = tokio::time::Instant::now();
+        let (gateway, source) = (Arc::clone(self), Arc::clone(source));
+        blocking(size, move || {
+            let ready = source.state.as_ref().map_err(|_| Outcome::Unavailable)?;
+            gateway.identify(&source, ready, authenticated)
+        })
+        .await?
+    }
+
+    /// Builds an event's message ahead of the claim if it may need a pointer.
+    pub(super) fn prepare_if_large(&self, work: &mut PendingEvent) {
+        let (body, target) = (work.delivery.body.len(), work.delivery.target.len());
+        if self.payloads.is_some()
+            && body / 3 * 4 + 2 * target + ATTRIBUTES > self.queue_limits.load().max_message
+        {
+            self.prepare(work, work.first_message(), body);
+        }
+    }
+
+    /// Sets an event's message, and computes the digest of its body if it may need a pointer.
+    pub(super) fn prepare(&self, work: &mut PendingEvent, message: Message, body_size: usize) {
+        let size = message.body.len();
+        let object = (message.size() + GROWTH > self.queue_limits.load().max_message).then(|| {
+            ObjectDigest {
+                size,
+                sha256: sha256_hex(&message.body),
+                body_size,
+            }
+        });
+        work.deadline += UPLOAD_PER_MIB * u32::try_from(size >> 20).unwrap_or(0);
+        work.prepared = Some(Arc::new(PreparedMessage { message, object }));
+    }
+
+    /// Writes an event's object, if it needs one. Writing it again restarts its lifetime.
+    pub(super) async fn upload(&self, work: &PendingEvent) -> Result<(), Outcome> {
+        if let Some((store, prepared)) = self.payloads.as_ref().zip(work.prepared.as_ref())
+            && let Some(object) = &prepared.object
+        {
+            self.uploads.begin(prepared);
+            Box::pin(store.put_large(&prepared.message, object))
+                .await
+                .map_err(|_| Outcome::Unavailable)?;
+            failpoint::here(failpoint::AFTER_UPLOAD);
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt as _;
+
+    use super::*;
+
+    #[test]
+    fn a_large_copy_waits_for_room_and_a_small_one_does_not() {
+        let budget = CopyBudget::default();
+        let reserve = |bytes| budget.reserve(bytes).now_or_never();
+        let held = reserve(MAX_LARGE_BODY).unwrap();
+        assert!(reserve(MAX_MESSAGE + 1).is_none() && reserve(MAX_MESSAGE).is_some());
+        drop(held);
+        assert!(reserve(MAX_MESSAGE + 1).is_some());
+    }
+}

@@ -1,0 +1,403 @@
+//! Runs slow plugin calls on separate threads.
+//!
+//! Deliveries share one runtime thread per core, so a plugin call that computes for milliseconds would delay every
+//! other delivery on its thread. Slow calls run on blocking threads instead, with a concurrency limit per tenant, so
+//! that the operating system's scheduler treats fast calls fairly. A call is expected to be slow if the body is large
+//! or compressed, or if a recent call for the same source was expensive.
+
+use std::panic::resume_unwind;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::thread::available_parallelism;
+use std::time::Duration;
+
+use dashmap::DashMap;
+use hookgate_backend::delivery::{Delivery, MAX_MESSAGE, Name, Verdict};
+use hookgate_plugin_host::{CallResult, PluginFault};
+use hookgate_process::clock::millis;
+use hookgate_process::log::LogContext;
+use hookgate_process::priority::lower_if_large;
+use http::header::CONTENT_ENCODING;
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, timeout_at};
+
+use super::flood::FloodGate;
+use crate::outcome::Outcome;
+use crate::tenants::ReadySource;
+
+/// The body size from which the plugin call is offloaded. Just hashing such a body takes much longer than switching
+/// threads.
+const LARGE: usize = 128 << 10;
+/// The fuel consumption from which a plugin call counts as slow. This is about one millisecond of computation.
+const LONG: u64 = 1_000_000;
+/// How long a source's plugin calls are offloaded after a slow call. A sender that triggers slow calls on purpose can
+/// therefore block a runtime thread for only one call per period.
+const REMEMBERED: Duration = Duration::from_mins(1);
+
+/// Returns whether a call was so slow that the source's next calls may be slow too.
+fn was_long(handled: &Result<CallResult, PluginFault>) -> bool {
+    match handled {
+        Ok(handled) => handled.fuel >= LONG,
+        Err(fault) => matches!(
+            fault,
+            PluginFault::OutOfFuel { .. }
+                | PluginFault::Exhausted { .. }
+                | PluginFault::WallClock { .. }
+        ),
+    }
+}
+
+/// Limits how many threads each tenant can use for slow plugin calls.
+#[derive(Debug)]
+pub(super) struct OffloadPool {
+    /// Each tenant has separate permits for bodies that exceed a message, so that its other deliveries do not wait for them.
+    tenants: DashMap<(Name, bool), Arc<Semaphore>>,
+    /// The maximum number of concurrent offloaded calls per tenant.
+    each: usize,
+    flood: FloodGate,
+}
+
+impl Default for OffloadPool {
+    fn default() -> Self {
+        let cores = available_parallelism().map_or(1, usize::from);
+        let each = (cores / 2).max(1);
+        Self {
+            tenants: DashMap::new(),
+            each,
+            flood: FloodGate::new(each),
+        }
+    }
+}
+
+impl OffloadPool {
+    /// Calls the plugin. A call that is expected to be fast runs on the current thread. Any other call waits for one of
+    /// the tenant's permits and runs on a blocking thread.
+    ///
+    /// This method is cancel safe: a call that has started runs to completion and holds its permit until then.
+    pub(super) async fn ask(
+        &self,
+        tenant: &Name,
+        ready: &ReadySource,
+        delivery: &Arc<Delivery>,
+        deadline: Instant,
+        now: impl Fn() -> Duration,
+    ) -> Result<Result<CallResult, PluginFault>, Outcome> {
+        let until = ready.long_until.load(Ordering::Relaxed);
+        // A compressed body may expand to a thousand times its size.
+        let is_long = delivery.body.len() >= LARGE
+            || delivery.headers.contains_key(CONTENT_ENCODING)
+            || until > 0 && now() < Duration::from_millis(until);
+        let handled = if is_long {
+            Box::pin(self.elsewhere(tenant, ready, delivery, deadline)).await?
+        } else if ready.rejections.is_flood(|| millis(now())) {
+            Box::pin(
+                self.flood
+                    .run(|| ready.plugin.handle(delivery, &ready.setup)),
+            )
+            .await
+        } else {
+            ready.plugin.handle(delivery, &ready.setup)
+        };
+        let is_rejected = handled
+            .as_ref()
+            .is_ok_and(|handled| matches!(handled.verdict, Verdict::Reject(_)));
+        ready.rejections.record(is_rejected, || millis(now()));
+        if was_long(&handled) && delivery.body.len() <= MAX_MESSAGE {
+            let until = u64::try_from((now() + REMEMBERED).as_millis()).unwrap_or(u64::MAX);
+            ready.long_until.store(until, Ordering::Relaxed);
+        }
+        Ok(handled)
+    }
+
+    #[cold]
+    async fn elsewhere(
+        &self,
+        tenant: &Name,
+        ready: &ReadySource,
+        delivery: &Arc<Delivery>,
+        deadline: Instant,
+    ) -> Result<Result<CallResult, PluginFault>, Outcome> {
+        let key = (tenant.clone(), delivery.body.len() > MAX_MESSAGE);
+        let known = self.tenants.get(&key).map(|places| Arc::clone(&places));
+        let places = known.unwrap_or_else(|| {
+            let places = self.tenants.entry(key);
+            Arc::clone(&places.or_insert_with(|| Arc::new(Semaphore::new(self.each))))
+        });
+        let Ok(Ok(place)) = timeout_at(deadline, places.acquire_owned()).await else {
+            return Err(Outcome::Unavailable);
+        };
+        let (plugin, setup) = (Arc::clone(&ready.plugin), Arc::clone(&ready.setup));
+        let delivery = Arc::clone(delivery);
+        on_blocking_thread(move || {
+            let size = delivery.body.len();
+            let call = || plugin.handle(&delivery, &setup);
+            let mut handled = lower_if_large(size, LogContext::followed(call));
+            // At the lower priority, the call may have spent its time waiting for a core.
+            if size > MAX_MESSAGE && matches!(handled, Err(PluginFault::WallClock { .. })) {
+                handled = call();
+            }
+            drop(place);
+            handled
+        })
+        .await
+    }
+}
+
+/// Runs a computation over `bytes` bytes on a blocking thread, with the current log context.
+pub(super) async fn blocking<T: Send + 'static>(
+    bytes: usize,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, Outcome> {
+    let work = LogContext::followed(work);
+    on_blocking_thread(move || lower_if_large(bytes, work)).await
+}
+
+async fn on_blocking_thread<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, Outcome> {
+    let called = tokio::task::spawn_blocking(LogContext::followed(work)).await;
+    called.map_err(|error| match error.try_into_panic() {
+        Ok(panic) => resume_unwind(panic),
+        // The runtime is shutting down.
+        Err(_) => Outcome::Unavailable,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Mutex;
+    use std::sync::mpsc::{Receiver, channel};
+    use std::thread::{ThreadId, current};
+
+    use futures_util::FutureExt as _;
+    use hookgate_backend::delivery::{RejectKind, Rejection};
+    use hookgate_plugin_host::{Manifest, Plugin, SourceSetup};
+    use hookgate_telemetry::Telemetry;
+    use http::HeaderMap;
+
+    use super::*;
+    use crate::tenants::{IdentityRules, Tenants};
+    use crate::testing::{FakePlugin, event, policy, source};
+
+    /// A plugin that blocks on a large body until it receives a signal, and records the threads that it ran on.
+    struct Computes {
+        plain: FakePlugin,
+        fuel: u64,
+        ends: Mutex<Receiver<()>>,
+        ran_on: Mutex<Vec<ThreadId>>,
+        /// The log context of each call.
+        about: Mutex<Vec<Option<String>>>,
+    }
+
+    impl Plugin for Computes {
+        fn manifest(&self) -> &Manifest {
+            self.plain.manifest()
+        }
+
+        fn handle(
+            &self,
+            delivery: &Arc<Delivery>,
+            setup: &Arc<SourceSetup>,
+        ) -> Result<CallResult, PluginFault> {
+            self.ran_on.lock().unwrap().push(current().id());
+            let about = LogContext::current().map(|about| about.to_string());
+            self.about.lock().unwrap().push(about);
+            if delivery.body.len() >= LARGE {
+                self.ends.lock().unwrap().recv().unwrap();
+            }
+            let handled = self.plain.handle(delivery, setup)?;
+            Ok(CallResult {
+                fuel: self.fuel,
+                ..handled
+            })
+        }
+    }
+
+    fn says() -> FakePlugin {
+        let verdict = Ok(Verdict::Accept(event("e1")));
+        FakePlugin::of(r#"{"v":1,"name":"acme","version":"1"}"#, verdict)
+    }
+
+    fn ready(fuel: u64) -> (ReadySource, Arc<Computes>, std::sync::mpsc::Sender<()>) {
+        ready_with(says(), fuel)
+    }
+
+    fn ready_with(
+        plain: FakePlugin,
+        fuel: u64,
+    ) -> (ReadySource, Arc<Computes>, std::sync::mpsc::Sender<()>) {
+        let rules = (policy(), IdentityRules::default());
+        let source = source("t", &Arc::new(says()), &Telemetry::default(), rules);
+        let (end, ends) = channel();
+        let plugin = Arc::new(Computes {
+            plain,
+            fuel,
+            ends: Mutex::new(ends),
+            ran_on: Mutex::default(),
+            about: Mutex::default(),
+        });
+        let Ok(mut ready) = source.state else {
+            panic!("it has a plugin")
+        };
+        ready.plugin = Arc::<Computes>::clone(&plugin);
+        (ready, plugin, end)
+    }
+
+    async fn ask(
+        offload: &OffloadPool,
+        tenant: &str,
+        ready: &ReadySource,
+        body: usize,
+        at: u64,
+    ) -> bool {
+        asked(offload, tenant, ready, (body, HeaderMap::new()), at).await
+    }
+
+    async fn asked(
+        offload: &OffloadPool,
+        tenant: &str,
+        ready: &ReadySource,
+        (body, headers): (usize, HeaderMap),
+        at: u64,
+    ) -> bool {
+        let delivery = Arc::new(Delivery {
+            id: uuid::Uuid::nil(),
+            received_at: 0,
+            method: http::Method::POST,
+            target: String::new(),
+            rest: String::new(),
+            headers,
+            body: vec![b'x'; body].into(),
+        });
+        let tenant = Name::new(tenant).unwrap();
+        let deadline = Instant::now() + Duration::from_millis(500);
+        let now = || Duration::from_secs(at);
+        let asked = offload.ask(&tenant, ready, &delivery, deadline, now).await;
+        matches!(asked, Ok(Ok(_)))
+    }
+
+    /// The test runtime has a single thread, so a call that was not offloaded would block everything else.
+    #[tokio::test]
+    async fn only_the_calls_of_a_flooded_source_let_other_tasks_go_first() {
+        let (offload, healthy, mut flooded) = (OffloadPool::default(), ready(0).0, ready(0).0);
+        let verdict = Verdict::Reject(Rejection {
+            kind: RejectKind::BadSignature,
+            reason: "forged".into(),
+        });
+        flooded.plugin = Arc::new(FakePlugin::of(
+            r#"{"v":1,"name":"acme","version":"1"}"#,
+            Ok(verdict),
+        ));
+        let is_immediate = |ready, at| ask(&offload, "t", ready, 1, at).now_or_never().is_some();
+        assert!(is_immediate(&flooded, 0));
+        for _ in 0..200 {
+            assert!(ask(&offload, "t", &flooded, 1, 0).await);
+        }
+        assert!(!is_immediate(&flooded, 0) && is_immediate(&healthy, 0));
+        assert!(is_immediate(&flooded, 1000));
+    }
+
+    #[tokio::test]
+    async fn a_tenants_large_bodies_wait_for_one_another_and_hold_up_nobody_else() {
+        let offload = OffloadPool {
+            each: 1,
+            ..OffloadPool::default()
+        };
+        let ((busy, _, end), (other, _, other_ends)) = (ready(0), ready(0));
+        let first = ask(&offload, "busy", &busy, LARGE, 0);
+        let others = async {
+            assert!(ask(&offload, "busy", &busy, LARGE - 1, 0).await, "small");
+            assert!(!ask(&offload, "busy", &busy, LARGE, 0).await, "no place");
+            other_ends.send(()).unwrap();
+            assert!(ask(&offload, "other", &other, LARGE, 0).await);
+            end.send(()).unwrap();
+        };
+        let (first, ()) = tokio::join!(first, others);
+        assert!(first);
+        end.send(()).unwrap();
+        assert!(ask(&offload, "busy", &busy, LARGE, 0).await, "it is free");
+    }
+
+    #[tokio::test]
+    async fn a_call_that_times_out_at_the_lower_priority_is_repeated_once() {
+        for (size, calls) in [(MAX_MESSAGE, 1), (MAX_MESSAGE + 1, 2)] {
+            let fault = PluginFault::WallClock {
+                limit: Duration::ZERO,
+            };
+            let slow = FakePlugin::of(r#"{"v":1,"name":"acme","version":"1"}"#, Err(fault));
+            let (ready, plugin, end) = ready_with(slow, 0);
+            for _ in 0..3 {
+                end.send(()).unwrap();
+            }
+            assert!(!ask(&OffloadPool::default(), "t", &ready, size, 0).await);
+            assert_eq!(plugin.ran_on.lock().unwrap().len(), calls);
+        }
+    }
+
+    #[tokio::test]
+    async fn after_a_long_call_a_source_is_asked_elsewhere_for_a_minute() {
+        for (fuel, elsewhere) in [(LONG, [false, true, true]), (LONG - 1, [false; 3])] {
+            let (offload, (ready, plugin, _end)) = (OffloadPool::default(), ready(fuel));
+            for at in [100, 101, 159] {
+                assert!(ask(&offload, "t", &ready, 1, at).await);
+            }
+            let here = current().id();
+            let ran = plugin.ran_on.lock().unwrap().clone();
+            assert_eq!(
+                ran.iter().map(|on| *on != here).collect::<Vec<_>>(),
+                elsewhere
+            );
+        }
+        let (offload, (ready, plugin, _end)) = (OffloadPool::default(), ready(LONG));
+        assert!(
+            ask(&offload, "t", &ready, 1, 100).await && ask(&offload, "t", &ready, 1, 160).await
+        );
+        assert_eq!(*plugin.ran_on.lock().unwrap(), [current().id(); 2]);
+        let coded = HeaderMap::from_iter([(CONTENT_ENCODING, "gzip".parse().unwrap())]);
+        assert!(asked(&offload, "t", &ready, (1, coded), 300).await);
+        assert_ne!(plugin.ran_on.lock().unwrap()[2], current().id());
+    }
+
+    #[tokio::test]
+    async fn what_a_plugin_logs_elsewhere_names_the_delivery_too() {
+        let (offload, (ready, plugin, _end)) = (OffloadPool::default(), ready(LONG));
+        let about = LogContext {
+            sender: None,
+            tenant: Name::new("t").unwrap(),
+            source: Name::new("s").unwrap(),
+            delivery: uuid::Uuid::nil(),
+        };
+        let expected = Some(about.to_string());
+        let both = async {
+            ask(&offload, "t", &ready, 1, 100).await && ask(&offload, "t", &ready, 1, 101).await
+        };
+        assert!(about.during(both).await);
+        assert_ne!(plugin.ran_on.lock().unwrap()[1], current().id());
+        assert_eq!(*plugin.about.lock().unwrap(), [expected.clone(), expected]);
+    }
+
+    #[test]
+    fn a_reload_knows_whose_calls_are_long() {
+        let tenants = |names: [&str; 2]| {
+            let plugin = Arc::new(says());
+            let rules = || (policy(), IdentityRules::default());
+            let source = |name| source(name, &plugin, &Telemetry::default(), rules());
+            names.map(source).into_iter().collect::<Tenants>()
+        };
+        let until = |tenants: &Tenants, name| {
+            let source = tenants.find(name, "s").unwrap();
+            source
+                .state
+                .as_ref()
+                .ok()
+                .unwrap()
+                .long_until
+                .load(Ordering::Relaxed)
+        };
+        let (before, after) = (tenants(["t", "gone"]), tenants(["new", "t"]));
+        let known = before.find("t", "s").unwrap().state.as_ref().ok().unwrap();
+        known.long_until.store(7, Ordering::Relaxed);
+        after.follow(&before);
+        assert_eq!([until(&after, "t"), until(&after, "new")], [7, 0]);
+    }
+}

@@ -1,0 +1,74 @@
+//! Logs the failures of the claim store and the queue, and their recovery. Alarms match the messages of the failures, so
+//! the start of an outage and its periodic counts all use those messages.
+
+use std::sync::Arc;
+
+use hookgate_backend::queue::QueueError;
+use hookgate_backend::store::StoreError;
+use hookgate_process::clock::SharedClock;
+use hookgate_process::outage::OutageLog;
+use hookgate_telemetry::target;
+
+use crate::outcome::Outcome;
+
+/// The outage logs of the claim store and the queue.
+pub(super) struct BackendOutages {
+    store: OutageLog,
+    queue: OutageLog,
+    spill: OutageLog,
+}
+
+impl BackendOutages {
+    pub(super) fn new(clock: &SharedClock) -> Self {
+        Self {
+            store: OutageLog::new(Arc::clone(clock)),
+            queue: OutageLog::new(Arc::clone(clock)),
+            spill: OutageLog::new(Arc::clone(clock)),
+        }
+    }
+
+    /// Reports a delivery that is rejected because the claim store failed, and returns its outcome.
+    pub(super) fn store_failed(&self, error: &StoreError) -> Outcome {
+        if let Some(line) = self.store.failed("rejected") {
+            tracing::error!(target: target::PIPELINE, %error, left_out = line.left_out, "not accepted");
+        }
+        Outcome::Unavailable
+    }
+
+    pub(super) fn sent_unclaimed(&self, error: &StoreError) {
+        if let Some(line) = self.store.failed("unclaimed") {
+            tracing::warn!(target: target::PIPELINE, %error, left_out = line.left_out, "sent without a claim");
+        }
+    }
+
+    pub(super) fn left_unsettled(&self, key: &str) {
+        if let Some(line) = self.store.failed("unsettled") {
+            let left_out = line.left_out;
+            tracing::error!(target: target::PIPELINE, key, left_out, "an accepted event could not be settled");
+        }
+    }
+
+    pub(super) fn store_succeeded(&self) {
+        if let Some(failures) = self.store.succeeded() {
+            tracing::info!(target: target::PIPELINE, failures, "the claim store works again");
+        }
+    }
+
+    pub(super) fn spill_is_newer(&self, key: &str) {
+        if let Some(line) = self.spill.failed("newer") {
+            tracing::error!(target: target::PIPELINE, key, left_out = line.left_out, "only a later release can drain this spilled event");
+        }
+    }
+
+    pub(super) fn queue_failed(&self, error: &QueueError) {
+        if let Some(line) = self.queue.failed("enqueue") {
+            tracing::warn!(target: target::PIPELINE, %error, left_out = line.left_out, "enqueue failed");
+        }
+    }
+
+    pub(super) fn queue_succeeded(&self) {
+        if let Some(failures) = self.queue.succeeded() {
+            tracing::info!(target: target::PIPELINE, failures, "the queue works again");
+        }
+    }
+}

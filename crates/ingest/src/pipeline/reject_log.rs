@@ -1,0 +1,142 @@
+//! Records rejected deliveries for the `rejects` command, and logs the rejections that are not the sender's fault. Most
+//! of those rejections ask the sender to retry.
+
+use hookgate_backend::Backend;
+use hookgate_backend::delivery::Delivery;
+use hookgate_telemetry::target;
+use uuid::Uuid;
+
+use super::Gateway;
+use crate::outcome::{Outcome, OverloadLimit};
+use crate::rejects::{RejectCause, RejectedDelivery};
+use crate::tenants::Source;
+
+impl<B: Backend> Gateway<B> {
+    /// Records a rejection in the reject log and returns `outcome`.
+    pub(super) fn refuse(
+        &self,
+        source: &Source,
+        delivery: &Delivery,
+        cause: RejectCause,
+        outcome: Outcome,
+    ) -> Outcome {
+        self.rejects.keep_read(source, delivery, &outcome, cause);
+        outcome
+    }
+
+    /// Rejects a delivery with 503 because it cannot be authenticated at the moment.
+    pub(super) fn not_now(
+        &self,
+        source: &Source,
+        delivery: &Delivery,
+        kind: &'static str,
+        reason: &str,
+    ) -> Outcome {
+        let cause = logged(source, kind, reason);
+        self.refuse(source, delivery, cause, Outcome::Unavailable)
+    }
+
+    /// Returns `outcome` for an authenticated event. If the event was not accepted, also records the rejection. `id` is
+    /// the event's id for the history.
+    pub(super) fn told(
+        &self,
+        source: &Source,
+        delivery: &Delivery,
+        id: String,
+        outcome: Outcome,
+    ) -> Outcome {
+        match unless_spilled(source, &outcome) {
+            Some(cause) => self.refuse(source, delivery, cause.of_event(id), outcome),
+            None => outcome,
+        }
+    }
+
+    /// Like [`Self::told`], for an event that could not be spilled.
+    pub(super) fn not_spilled(
+        &self,
+        source: &Source,
+        delivery: &Delivery,
+        id: String,
+        outcome: Outcome,
+    ) -> Outcome {
+        let cause = match outcome {
+            Outcome::Unavailable => Some(logged(
+                source,
+                "unavailable",
+                "the event could not be spilled: the payload store is full or failing",
+            )),
+            _ => cause(source, &outcome),
+        };
+        match cause {
+            Some(cause) => self.refuse(source, delivery, cause.of_event(id), outcome),
+            None => outcome,
+        }
+    }
+
+    /// Like [`Self::told`], for a duplicate that has already dropped its request. `arrival` is the delivery's id and
+    /// arrival time.
+    pub(super) fn told_copy(
+        &self,
+        source: &Source,
+        arrival: (Uuid, u64),
+        id: String,
+        outcome: Outcome,
+    ) -> Outcome {
+        if let Some(cause) = unless_spilled(source, &outcome) {
+            let reject =
+                RejectedDelivery::new(arrival, Some(source), &outcome, cause.of_event(id), None);
+            self.rejects.keep(reject);
+        } else if matches!(outcome, Outcome::Duplicate(_)) {
+            self.record_duplicate(source, arrival.0, &id);
+        }
+        outcome
+    }
+}
+
+/// Like [`cause`], but returns nothing for an event that will be spilled next.
+fn unless_spilled(source: &Source, outcome: &Outcome) -> Option<RejectCause> {
+    (!source.policy.spills || !outcome.can_spill()).then(|| cause(source, outcome))?
+}
+
+/// Logs and returns the reason why an authenticated event was not accepted. Errors from the claim store or the queue
+/// are logged separately.
+fn cause(source: &Source, outcome: &Outcome) -> Option<RejectCause> {
+    let kind = outcome.label().name();
+    let reason = match outcome {
+        Outcome::InFlight => "another delivery of the same event is still in flight",
+        Outcome::Overloaded { limit, .. } => match limit {
+            OverloadLimit::Pressure => "too many events are queued or in flight (`queue.pressure`)",
+            OverloadLimit::Rate => "the tenant has exceeded its rate of new events (`limits.rate`)",
+            OverloadLimit::Spill => "the tenant's spill is full (`limits.max_spill`)",
+            OverloadLimit::Backlog => {
+                "too many of the tenant's events are in the backlog (`limits.max_backlog`)"
+            }
+        },
+        Outcome::Unavailable => {
+            "the event was not enqueued in time: the claim store or the queue is failing or slow"
+        }
+        // These two outcomes were already logged in detail with the message `not sent`.
+        Outcome::TooLarge => {
+            let reason = "the event's message exceeds the queue's size limit (`queue.max_message`)";
+            return Some(RejectCause::new(kind, reason));
+        }
+        Outcome::PluginFault => {
+            return Some(RejectCause::new(
+                kind,
+                "the event's message is not valid for the queue",
+            ));
+        }
+        _ => return None,
+    };
+    Some(logged(source, kind, reason))
+}
+
+/// Logs a temporary rejection, subject to sampling, and returns its cause.
+#[cold]
+fn logged(source: &Source, kind: &'static str, reason: &str) -> RejectCause {
+    if let Some(line) = source.metrics.refused(kind) {
+        let left_out = line.left_out;
+        tracing::info!(target: target::PIPELINE, kind, reason, left_out, "refused for now");
+    }
+    RejectCause::new(kind, reason)
+}

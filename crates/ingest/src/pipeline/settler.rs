@@ -1,0 +1,210 @@
+//! Settles claims, that is, records in the claim store that an event's message is in the queue, and retries on failure.
+//!
+//! The delivery's own task makes the first attempt. A failed settlement is kept in a bounded table, which is also used
+//! to recognize duplicates. A single background task retries all of them, and they do not count as in-flight events. An
+//! unsettled claim is safe: at worst, a later delivery takes it over and sends the event again.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use dashmap::DashMap;
+use futures_util::future::join_all;
+use hookgate_backend::Backend;
+use hookgate_backend::store::{Claim, ClaimStore, Replication, Settlement, StoreError};
+use hookgate_telemetry::Step;
+use tokio::time::{Instant, timeout};
+
+use super::identify::Recurrence;
+use super::timing::Backoff;
+use super::{Gateway, PendingEvent, StepResult};
+use crate::tenants::{ClaimOutage, Source};
+
+/// The maximum number of pending settlements, at about 500 bytes each. Further failed settlements are not retried.
+const MOST: usize = 16_384;
+
+/// The number of settlements that are retried concurrently, so that the backlog clears soon after an outage.
+const AT_ONCE: usize = 16;
+
+/// How long pending settlements are still retried during a graceful shutdown.
+pub(super) const DRAIN: Duration = Duration::from_secs(30);
+
+/// The settlements that are waiting to be retried, by claim key.
+#[derive(Default)]
+pub(super) struct PendingSettlements {
+    table: DashMap<String, PendingSettlement>,
+    /// True while a task retries the settlements.
+    is_tried: AtomicBool,
+    /// True once a graceful shutdown has started.
+    pub(super) drains: AtomicBool,
+}
+
+#[derive(Clone)]
+struct PendingSettlement {
+    claim: Claim,
+    until: Instant,
+}
+
+impl PendingSettlements {
+    /// Returns the claim that is waiting to be written for `key`, if there is one.
+    fn find(&self, key: &str) -> Option<Claim> {
+        self.table.get(key).map(|waiting| waiting.claim.clone())
+    }
+
+    /// Removes a settlement, unless a newer settlement of the same event has replaced it.
+    fn remove(&self, key: &str, claim: &Claim) {
+        self.table
+            .remove_if(key, |_, waiting| waiting.claim.token == claim.token);
+    }
+}
+
+impl<B: Backend> Gateway<B> {
+    /// Records in the claim store that the message is in the queue. If that fails, schedules retries in the background.
+    pub(super) async fn settle(
+        self: &Arc<Self>,
+        store: &B::Store,
+        source: &Source,
+        settlement: Settlement,
+    ) {
+        let started = Instant::now();
+        if self.try_settle(store, &settlement).await.is_ok() {
+            self.telemetry
+                .step(&source.metrics, Step::Settle, started.elapsed());
+            return;
+        }
+        if self.unsettled.table.len() >= MOST {
+            return self.give_up(&settlement.key);
+        }
+        let until = started + self.timing.settle_for;
+        let Settlement { key, claim } = settlement;
+        self.unsettled
+            .table
+            .insert(key, PendingSettlement { claim, until });
+        if !self.unsettled.is_tried.swap(true, Ordering::SeqCst) {
+            let gateway = Arc::clone(self);
+            self.tasks
+                .spawn(async move { gateway.settle_the_rest().await });
+        }
+    }
+
+    async fn try_settle(
+        &self,
+        store: &B::Store,
+        settlement: &Settlement,
+    ) -> Result<(), StoreError> {
+        let settled = timeout(self.timing.claim_timeout, store.settle(settlement)).await;
+        let kept = settled.unwrap_or_else(|_| {
+            Err(StoreError::Ambiguous(
+                "timed out waiting for a response".into(),
+            ))
+        })?;
+        self.store_breaker.record_success();
+        self.outages.store_succeeded();
+        if kept == Replication::ByTooFew {
+            self.telemetry.unreplicated();
+        }
+        Ok(())
+    }
+
+    fn give_up(&self, key: &str) {
+        self.telemetry.unsettled();
+        self.outages.left_unsettled(key);
+    }
+
+    /// Retries pending settlements until none are left.
+    async fn settle_the_rest(self: Arc<Self>) {
+        let store = self.backend.store();
+        let mut pause = Backoff::new(self.timing.backoff);
+        let mut drain: Option<Instant> = None;
+        loop {
+            if self.unsettled.drains.load(Ordering::SeqCst) {
+                drain.get_or_insert_with(|| Instant::now() + DRAIN.min(self.timing.settle_for));
+            }
+            self.round(store, drain).await;
+            if self.unsettled.table.is_empty() {
+                self.unsettled.is_tried.store(false, Ordering::SeqCst);
+                // Check again: a settlement that was added just before the flag was cleared relies on this task to
+                // retry it.
+                let is_needed = !self.unsettled.table.is_empty();
+                if !is_needed || self.unsettled.is_tried.swap(true, Ordering::SeqCst) {
+                    return;
+                }
+            }
+            pause.wait().await;
+        }
+    }
+
+    /// Retries each pending settlement once, and abandons those whose deadline has passed.
+    async fn round(&self, store: &B::Store, drain: Option<Instant>) {
+        let waiting = self.unsettled.table.iter();
+        let waiting: Vec<_> = waiting
+            .map(|entry| (entry.key().clone(), entry.value().clone()))
+            .collect();
+        for some in waiting.chunks(AT_ONCE) {
+            let tries = some.iter().map(|(key, waiting)| async move {
+                let PendingSettlement { claim, until } = waiting;
+                let settlement = Settlement {
+                    key: key.clone(),
+                    claim: claim.clone(),
+                };
+                let is_settled = self.try_settle(store, &settlement).await.is_ok();
+                let is_over = Instant::now() >= drain.map_or(*until, |drain| drain.min(*until));
+                if is_settled || is_over {
+                    self.unsettled.remove(key, claim);
+                }
+                if is_over && !is_settled {
+                    self.give_up(key);
+                }
+                is_settled
+            });
+            let settled = join_all(tries).await;
+            // If the whole chunk failed, the store is probably still down, so leave the rest for a later round.
+            if !settled.contains(&true) && drain.is_none() {
+                return self.end_the_late(&waiting);
+            }
+        }
+    }
+
+    /// Abandons the settlements whose deadline has passed, without calling the claim store.
+    fn end_the_late(&self, waiting: &[(String, PendingSettlement)]) {
+        let now = Instant::now();
+        for (key, waiting) in waiting.iter().filter(|(_, waiting)| now >= waiting.until) {
+            if self.unsettled.table.contains_key(key) {
+                self.unsettled.remove(key, &waiting.claim);
+                self.give_up(key);
+            }
+        }
+    }
+
+    /// Checks a delivery against the pending settlements, and ends it as a duplicate if its event is accepted but not
+    /// settled yet. For a redelivery, writes the pending settlement first, because the claim store must have recorded
+    /// the previous message before another is sent for the same key.
+    pub(super) async fn settle_first(
+        &self,
+        store: &B::Store,
+        work: &PendingEvent,
+    ) -> Result<(), StepResult> {
+        let Some(claim) = self.unsettled.find(work.key.claim_key()) else {
+            return Ok(());
+        };
+        match self.known(work, &claim) {
+            Recurrence::Copy => return Err(StepResult::Ended(self.duplicate(work, claim))),
+            Recurrence::OtherEvent => return Err(StepResult::OtherEvent),
+            Recurrence::Redelivery => {}
+        }
+        let settlement = Settlement {
+            key: work.key.claim_key().to_owned(),
+            claim,
+        };
+        match self.try_settle(store, &settlement).await {
+            Ok(()) => {
+                self.unsettled.remove(&settlement.key, &settlement.claim);
+                Ok(())
+            }
+            // This source may send without the claim store. If the store is still down, the claim step will report
+            // that.
+            Err(_) if work.source.policy.claim_outage == ClaimOutage::Forward => Ok(()),
+            Err(error) => Err(StepResult::Ended(self.outages.store_failed(&error))),
+        }
+    }
+}

@@ -1,0 +1,328 @@
+//! Passes spilled events through the normal claim and enqueue steps, oldest first.
+//!
+//! Each source has one task. An object is deleted, and its group's next event taken, only after its claim is accepted.
+//! Gateways need no coordination: if two take the same event, its claim lets only one of them send it.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::OptionFuture;
+use futures_util::{StreamExt as _, stream};
+use hookgate_backend::Backend;
+use hookgate_backend::failpoint;
+use hookgate_backend::store::{ClaimState, ClaimStore as _};
+use hookgate_payloads::{PayloadError, PayloadStore, SPILL};
+use hookgate_process::log::LogContext;
+use hookgate_telemetry::target;
+use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::record::{RecordFault, SpillRecord};
+use crate::outcome::Outcome;
+use crate::pipeline::offload::blocking;
+use crate::pipeline::singleflight::{FlightRole, LeaderProgress};
+use crate::pipeline::timing::Backoff;
+use crate::pipeline::{Gateway, PendingEvent};
+use crate::spill::{DAMAGED, SourceNames, SpillEntry};
+
+/// The number of a source's events in one round.
+const ROUND: usize = 256;
+
+/// The number of a source's groups that are drained concurrently.
+const GROUPS: usize = 32;
+
+/// The maximum number of events that are being drained, from all sources.
+const MAX_EVENTS: u32 = 256;
+
+/// After a failure only the oldest event is tried, except in every nth round, so that one group cannot stop the others.
+const FULL_ROUND_EVERY: u32 = 8;
+
+/// The first delay after a failure. It is short because the failure may be the tenant's rate.
+const FIRST_DELAY: Duration = Duration::from_millis(5);
+
+/// A listing may miss an object that is written meanwhile, yet have a later one. Objects are therefore ignored unless they
+/// were received this many milliseconds before the listing began.
+const LISTING_MARGIN: u64 = 2000;
+
+/// The size above which an object cannot be a spilled event.
+const MAX_RECORD: u32 = 64 << 20;
+
+struct SpillDrain<B> {
+    gateway: Arc<Gateway<B>>,
+    store: Arc<PayloadStore>,
+    /// One permit for each byte.
+    memory: Semaphore,
+    max_bytes: u32,
+}
+
+struct SpilledObject<'a> {
+    _memory: Option<SemaphorePermit<'a>>,
+    bytes: Result<Bytes, PayloadError>,
+}
+
+enum DrainStep {
+    /// The claim is accepted, and the object can be deleted.
+    Queued,
+    /// Another gateway has drained the object, or it has been set aside.
+    Gone,
+    Failed,
+}
+
+fn by_group(entries: &[SpillEntry]) -> Vec<Vec<SpillEntry>> {
+    let mut groups = Vec::<Vec<SpillEntry>>::new();
+    for entry in entries {
+        match groups
+            .iter_mut()
+            .find(|group| group[0].group == entry.group)
+        {
+            Some(group) => group.push(*entry),
+            None => groups.push(vec![*entry]),
+        }
+    }
+    groups
+}
+
+impl<B: Backend> Gateway<B> {
+    /// Reads the spill, so that new events stay behind those of an earlier process. Then returns the task that drains it,
+    /// which runs until it is dropped.
+    pub async fn open_spill(self: Arc<Self>) -> Option<impl Future<Output = ()> + Send> {
+        let max_bytes = u32::try_from(self.pressure.limits().memory_budget / 8)
+            .unwrap_or(u32::MAX)
+            .max(1);
+        let drain = Arc::new(SpillDrain {
+            store: self.payloads.clone()?,
+            gateway: self,
+            memory: Semaphore::new(max_bytes as usize),
+            max_bytes,
+        });
+        let is_listed = drain.list(true).await;
+        if let events @ 1.. = drain.gateway.spill_status()?.events {
+            tracing::info!(target: target::PIPELINE, events, "the spill has events to drain");
+        }
+        Some(async move {
+            tokio::join!(drain.poll(is_listed), drain.start_tasks());
+        })
+    }
+
+    /// Returns whether the event's claim is known to be accepted afterwards.
+    async fn queue_spilled(self: Arc<Self>, mut work: PendingEvent) -> bool {
+        let FlightRole::Leader { place, outcome } = self.running.enter(&work.who()) else {
+            return false;
+        };
+        Box::pin(self.work(work.clone(), place)).await;
+        if !matches!(
+            outcome.by(work.deadline).await,
+            Some(LeaderProgress::Ended(
+                Outcome::Accepted(_) | Outcome::Duplicate(_)
+            ))
+        ) {
+            return false;
+        }
+        if work.is_single || self.backend.atomic().is_some() {
+            return true;
+        }
+        // The settlement may have failed. The claim is under a second key if the id belongs to another event.
+        for _ in 0..2 {
+            match timeout(
+                self.timing.claim_timeout,
+                self.backend.store().look(work.key.claim_key()),
+            )
+            .await
+            {
+                Ok(Ok(Some(claim))) if !work.is_other_than(&claim) => {
+                    return claim.state == ClaimState::Accepted;
+                }
+                Ok(Ok(_)) => work.make_distinct(),
+                Ok(Err(_)) | Err(_) => break,
+            }
+        }
+        false
+    }
+}
+
+impl<B: Backend> SpillDrain<B> {
+    /// Adds the stored objects to the index. Those of the first listing may be this gateway's own, from before a restart.
+    async fn list(&self, is_first: bool) -> bool {
+        let gateway = Arc::clone(&self.gateway);
+        let before = match is_first {
+            true => u64::MAX,
+            false => gateway.clock.wall_ms().saturating_sub(LISTING_MARGIN),
+        };
+        let Ok(objects) = self.store.list(SPILL).await else {
+            return false;
+        };
+        blocking(0, move || {
+            gateway.spill.add_listed(&objects, before, is_first);
+        })
+        .await
+        .is_ok()
+    }
+
+    /// Looks for the events of other gateways, for at most a tenth of the time.
+    async fn poll(&self, mut is_listed: bool) {
+        let mut took = Duration::ZERO;
+        loop {
+            sleep(self.gateway.pressure.interval().max(10 * took)).await;
+            let began = Instant::now();
+            if self.list(!is_listed).await {
+                (is_listed, took) = (true, began.elapsed());
+            }
+        }
+    }
+
+    async fn start_tasks(self: &Arc<Self>) {
+        let mut tasks = JoinSet::new();
+        loop {
+            for names in self.gateway.spill.new_sources().await {
+                tasks.spawn(Arc::clone(self).drain_source(names));
+            }
+            while tasks.try_join_next().is_some() {}
+        }
+    }
+
+    async fn drain_source(self: Arc<Self>, names: SourceNames) {
+        let (index, mut failures, mut backoff) =
+            (&self.gateway.spill, 1_u32, Backoff::new(FIRST_DELAY));
+        let mut stuck = Vec::new();
+        loop {
+            let is_full = failures.is_multiple_of(FULL_ROUND_EVERY);
+            let entries = index.oldest(&names, if is_full { ROUND } else { 1 }, &stuck);
+            let Some(first) = entries.first() else {
+                return;
+            };
+            let groups = by_group(&entries);
+            let drained = self.round(&names, &groups).await;
+            index.set_draining(&names, drained == entries.len());
+            if drained > 0 {
+                (failures, backoff) = (0, Backoff::new(FIRST_DELAY));
+                continue;
+            }
+            if is_full && failures > 0 {
+                stuck = groups.iter().take(GROUPS).map(|group| group[0]).collect();
+            }
+            failures = failures.wrapping_add(1);
+            backoff.wait().await;
+            // This limits the reading for attempts that fail to 4 MB/s.
+            sleep(Duration::from_micros(first.size.min(MAX_RECORD.into()) / 4)).await;
+        }
+    }
+
+    /// Drains groups concurrently, and starts no further group after a failure. Returns how many entries are gone.
+    async fn round(&self, names: &SourceNames, groups: &[Vec<SpillEntry>]) -> usize {
+        let has_failed = &AtomicBool::new(false);
+        let drain_group = |n: usize| async move {
+            if has_failed.load(Relaxed) {
+                return 0;
+            }
+            let drained = self.drain_group(names, &groups[n]).await;
+            has_failed.fetch_or(drained < groups[n].len(), Relaxed);
+            drained
+        };
+        stream::iter(0..groups.len())
+            .map(drain_group)
+            .buffer_unordered(GROUPS)
+            .fold(0, |sum, drained| async move { sum + drained })
+            .await
+    }
+
+    /// Returns how many entries are gone. While one is being queued, the next is read and the previous one is deleted.
+    async fn drain_group(&self, names: &SourceNames, group: &[SpillEntry]) -> usize {
+        let (mut next, mut queued) = (Some(self.read(names, group[0]).await), None);
+        let mut drained = 0;
+        while let Some(object) = next {
+            let entry = group[drained];
+            let context = LogContext {
+                sender: None,
+                tenant: names.0.clone(),
+                source: names.1.clone(),
+                delivery: entry.delivery,
+            };
+            let step;
+            (step, next, ()) = tokio::join!(
+                context.during(self.queue(names, entry, object)),
+                OptionFuture::from(group.get(drained + 1).map(|entry| self.read(names, *entry))),
+                self.delete(names, queued.take()),
+            );
+            match step {
+                DrainStep::Queued => queued = Some(entry),
+                DrainStep::Gone => self.gateway.spill.remove(names, entry.delivery),
+                DrainStep::Failed => return drained,
+            }
+            drained += 1;
+        }
+        self.delete(names, queued).await;
+        drained
+    }
+
+    async fn read(&self, names: &SourceNames, entry: SpillEntry) -> SpilledObject<'_> {
+        let size = u32::try_from(entry.size)
+            .unwrap_or(u32::MAX)
+            .min(MAX_RECORD);
+        let permits = size.clamp(self.max_bytes / MAX_EVENTS, self.max_bytes);
+        SpilledObject {
+            _memory: self.memory.acquire_many(permits).await.ok(),
+            bytes: self.store.get(&entry.key(names), size as usize).await,
+        }
+    }
+
+    async fn queue(
+        &self,
+        names: &SourceNames,
+        entry: SpillEntry,
+        object: SpilledObject<'_>,
+    ) -> DrainStep {
+        let (key, gateway, names) = (entry.key(names), Arc::clone(&self.gateway), names.clone());
+        let event = match object.bytes {
+            Ok(bytes) => {
+                blocking(bytes.len(), move || {
+                    SpillRecord::decode(bytes)?
+                        .into_event(names, &gateway)
+                        .ok_or(RecordFault::Damaged)
+                })
+                .await
+            }
+            Err(PayloadError::Missing(_)) => return DrainStep::Gone,
+            Err(PayloadError::Altered(_)) => Ok(Err(RecordFault::Damaged)),
+            Err(_) => return DrainStep::Failed,
+        };
+        let work = match event {
+            Ok(Ok(work)) => work,
+            Ok(Err(RecordFault::Damaged)) => return self.set_aside(&key).await,
+            Ok(Err(RecordFault::Newer)) => {
+                self.gateway.outages.spill_is_newer(&key);
+                return DrainStep::Failed;
+            }
+            Err(_) => return DrainStep::Failed,
+        };
+        failpoint::here(failpoint::BEFORE_UNSPILL);
+        let attempt = Arc::clone(&self.gateway).queue_spilled(work);
+        if self.gateway.detached(attempt).await != Some(true) {
+            return DrainStep::Failed;
+        }
+        failpoint::here(failpoint::AFTER_UNSPILL);
+        DrainStep::Queued
+    }
+
+    /// Retries until it succeeds, because starting again would repeat an event that has no claim.
+    async fn delete(&self, names: &SourceNames, queued: Option<SpillEntry>) {
+        let Some(entry) = queued else { return };
+        let (key, mut backoff) = (entry.key(names), Backoff::new(FIRST_DELAY));
+        while self.store.delete(&key).await.is_err() {
+            backoff.wait().await;
+        }
+        self.gateway.telemetry.payloads.drained.inc();
+        self.gateway.spill.remove(names, entry.delivery);
+    }
+
+    async fn set_aside(&self, key: &str) -> DrainStep {
+        let renamed = format!("{key}{DAMAGED}");
+        if self.store.copy(key, &renamed).await.is_err() || self.store.delete(key).await.is_err() {
+            return DrainStep::Failed;
+        }
+        tracing::error!(target: target::PIPELINE, key = renamed, "a spilled event is damaged and has been set aside");
+        DrainStep::Gone
+    }
+}

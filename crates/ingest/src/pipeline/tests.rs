@@ -1,0 +1,742 @@
+//! Tests the steps of the delivery protocol, with a fake plugin and in-process backends.
+
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use bytes::Bytes;
+use hookgate_backend::MemoryPair;
+use hookgate_backend::delivery::{EventPart, RejectKind, Rejection, Verdict};
+use hookgate_backend::queue::{Browse, EventQueue, QueueError, SendResult, StoredMessage};
+use hookgate_backend::store::memory::MemoryStore;
+use hookgate_backend::store::{
+    ClaimRequest, ClaimResult, ClaimStore, Release, ReopenRequest, Replication, Settlement,
+};
+use hookgate_embedded::Embedded;
+use hookgate_plugin_host::PluginFault;
+use hookgate_process::clock::{Clock as _, Deadline, ManualClock};
+use hookgate_telemetry::Telemetry;
+use http::{HeaderMap, Method};
+
+use super::*;
+use crate::rejects::RejectedDelivery;
+use crate::tenants::{
+    ClaimOutage, IdentityRules, InFlightPolicy, NoEventId, RepeatPolicy, SourcePolicy, TenantQuota,
+};
+use crate::testing::{FakePlugin, NOON, event, policy, source};
+
+const MANIFEST: &str = r#"{"v":1,"name":"acme","version":"1"}"#;
+
+/// Returns the content digests that a claim record stores for a plain POST with this body.
+fn content_of(body: &str) -> ContentDigests {
+    let digest = hookgate_plugin_host::crypto::sha256(body.as_bytes());
+    ContentDigests {
+        digest: Fingerprint(digest).hex(),
+        of_version_1: None,
+    }
+}
+
+/// A gateway with one source, together with the clock, plugin and settings that tests control.
+struct TestGateway<B> {
+    gateway: Arc<Gateway<B>>,
+    clock: Arc<ManualClock>,
+    plugin: Arc<FakePlugin>,
+    policy: SourcePolicy,
+    identity: IdentityRules,
+    quota: Arc<TenantQuota>,
+}
+
+impl<B: Backend> TestGateway<B> {
+    fn new(backend: impl FnOnce(&SharedClock) -> B) -> Self {
+        let clock = ManualClock::at(NOON);
+        let shared: SharedClock = Arc::<ManualClock>::clone(&clock);
+        let backend = backend(&shared);
+        let timing = Timing {
+            backoff: Duration::from_millis(1),
+            ..Timing::default()
+        };
+        let gateway = Gateway::new(backend, shared, Arc::new(Telemetry::default()), timing);
+        let plugin = FakePlugin::of(MANIFEST, Ok(Verdict::Accept(event("e1"))));
+        Self {
+            gateway: Arc::new(gateway),
+            clock,
+            plugin: Arc::new(plugin),
+            policy: SourcePolicy {
+                no_event_id: NoEventId::Reject,
+                answer_deadline: Duration::from_secs(2),
+                ..policy()
+            },
+            identity: IdentityRules::default(),
+            quota: Arc::default(),
+        }
+    }
+
+    fn says(&self, verdict: Result<Verdict, PluginFault>) {
+        self.plugin.says(verdict);
+    }
+
+    fn source(&self) -> Arc<Source> {
+        let (telemetry, policy) = (&self.gateway.telemetry, self.policy.clone());
+        let rules = (policy, self.identity.clone());
+        Arc::new(Source {
+            quota: Arc::clone(&self.quota),
+            ..source("t", &self.plugin, telemetry, rules)
+        })
+    }
+
+    async fn deliver(&self, body: &'static str) -> Outcome {
+        let delivery = Arc::new(Delivery {
+            id: uuid::Builder::from_unix_timestamp_millis(
+                self.clock.wall_ms(),
+                &std::array::from_fn(|_| fastrand::u8(..)),
+            )
+            .into_uuid(),
+            received_at: self.clock.wall_ms(),
+            method: Method::POST,
+            target: "/in/t/s".into(),
+            rest: String::new(),
+            headers: HeaderMap::new(),
+            body: Bytes::from_static(body.as_bytes()),
+        });
+        self.gateway
+            .deliver(&self.source(), delivery, Instant::now(), Arc::new(()))
+            .await
+    }
+
+    fn messages(&self) -> Vec<StoredMessage> {
+        self.gateway
+            .backend
+            .browse()
+            .unwrap()
+            .list(0, usize::MAX)
+            .unwrap()
+    }
+
+    /// Returns the distinct status and kind of the recorded rejections. They are sorted alphabetically, because the
+    /// test clock does not advance between them.
+    fn rejects(&self) -> Vec<String> {
+        let kept = self.gateway.rejects.newest().into_iter();
+        let kind =
+            |it: &RejectedDelivery| serde_json::json!(it)["kind"].as_str().unwrap().to_owned();
+        let mut all: Vec<_> = kept
+            .map(|it| format!("{} {}", it.status, kind(&it)))
+            .collect();
+        all.sort();
+        all.dedup();
+        all
+    }
+
+    fn metric(&self, line: &str) -> bool {
+        self.gateway
+            .telemetry
+            .encode()
+            .lines()
+            .any(|found| found == line)
+    }
+}
+
+fn memory() -> TestGateway<MemoryPair> {
+    TestGateway::new(|clock| MemoryPair::new(clock, Duration::from_secs(300)))
+}
+
+/// A backend that uses the embedded database as both claim store and queue, with atomic acceptance.
+struct EmbeddedBackend {
+    embedded: Embedded,
+    _directory: tempfile::TempDir,
+}
+
+impl Backend for EmbeddedBackend {
+    type Store = Embedded;
+    type Queue = Embedded;
+    type Atomic = Embedded;
+
+    fn store(&self) -> &Embedded {
+        &self.embedded
+    }
+
+    fn queue(&self) -> &Embedded {
+        &self.embedded
+    }
+
+    fn atomic(&self) -> Option<&Embedded> {
+        Some(&self.embedded)
+    }
+
+    fn browse(&self) -> Option<&dyn Browse> {
+        Some(&self.embedded)
+    }
+}
+
+fn embedded() -> TestGateway<EmbeddedBackend> {
+    TestGateway::new(|clock| {
+        let directory = tempfile::tempdir().unwrap();
+        let window = Duration::from_secs(300);
+        let embedded = Embedded::open(directory.path(), Arc::clone(clock), window).unwrap();
+        EmbeddedBackend {
+            embedded,
+            _directory: directory,
+        }
+    })
+}
+
+fn body(outcome: &Outcome) -> &Bytes {
+    match outcome {
+        Outcome::Accepted(response) | Outcome::Duplicate(response) => &response.body,
+        other => panic!("{other:?}"),
+    }
+}
+
+async fn a_duplicate_gets_the_first_answer<B: Backend>(rig: TestGateway<B>) {
+    let first = rig.deliver("{}").await;
+    assert!(matches!(first, Outcome::Accepted(_)), "{first:?}");
+    let second = rig.deliver("{}").await;
+    assert!(matches!(second, Outcome::Duplicate(_)), "{second:?}");
+    assert_eq!(body(&first), body(&second));
+    assert_eq!(rig.messages().len(), 1);
+}
+
+#[tokio::test]
+async fn a_duplicate_gets_the_first_answer_in_memory() {
+    a_duplicate_gets_the_first_answer(memory()).await;
+}
+
+#[tokio::test]
+async fn a_duplicate_gets_the_first_answer_embedded() {
+    a_duplicate_gets_the_first_answer(embedded()).await;
+}
+
+async fn concurrent_copies_make_one_message<B: Backend>(rig: TestGateway<B>) {
+    let rig = Arc::new(rig);
+    let copies: Vec<_> = (0..32)
+        .map(|_| {
+            let rig = Arc::clone(&rig);
+            tokio::spawn(async move { rig.deliver("{}").await })
+        })
+        .collect();
+    let mut accepted = 0;
+    for copy in copies {
+        match copy.await.unwrap() {
+            Outcome::Accepted(_) => accepted += 1,
+            Outcome::Duplicate(_) => {}
+            other => panic!("{other:?}"),
+        }
+    }
+    assert_eq!((accepted, rig.messages().len()), (1, 1));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn concurrent_copies_make_one_message_in_memory() {
+    concurrent_copies_make_one_message(memory()).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn concurrent_copies_make_one_message_embedded() {
+    concurrent_copies_make_one_message(embedded()).await;
+}
+
+#[tokio::test]
+async fn a_signature_is_timely_up_to_and_including_its_bounds() {
+    let rig = memory();
+    for (signed_at, timely) in [
+        (NOON - 300_000, true),
+        (NOON - 300_001, false),
+        (NOON + 300_000, true),
+        (NOON + 300_001, false),
+        (0, false),
+        (u64::MAX, false),
+    ] {
+        let id = signed_at.to_string();
+        rig.says(Ok(Verdict::Accept(Event {
+            signed_at: Some(signed_at),
+            ..event(&id)
+        })));
+        let outcome = rig.deliver("{}").await;
+        match timely {
+            true => assert!(
+                matches!(outcome, Outcome::Accepted(_)),
+                "{signed_at}: {outcome:?}"
+            ),
+            false => assert_eq!(outcome, Outcome::Rejected(RejectKind::Stale), "{signed_at}"),
+        }
+    }
+}
+
+#[tokio::test]
+async fn an_event_without_an_id_is_refused_or_known_by_its_content() {
+    let mut rig = memory();
+    let unnamed = |extra: &str| {
+        let extra = vec![("at".to_owned(), extra.to_owned())];
+        Ok(Verdict::Accept(Event {
+            extra,
+            ..Event::default()
+        }))
+    };
+    rig.says(Ok(Verdict::Accept(Event::default())));
+    assert_eq!(
+        rig.deliver("{}").await,
+        Outcome::Rejected(RejectKind::NoEventId)
+    );
+    // A plugin returns an empty id to signal that the id is present but unreadable.
+    rig.says(Ok(Verdict::Accept(Event {
+        id: Some(String::new()),
+        ..Event::default()
+    })));
+    assert!(matches!(rig.deliver("[]").await, Outcome::Accepted(_)));
+    assert!(matches!(rig.deliver("[]").await, Outcome::Duplicate(_)));
+    rig.policy.no_event_id = NoEventId::Hash;
+    rig.says(unnamed("1"));
+    assert!(matches!(rig.deliver("{}").await, Outcome::Accepted(_)));
+    assert!(matches!(rig.deliver("{}").await, Outcome::Duplicate(_)));
+    assert!(matches!(rig.deliver("{ }").await, Outcome::Accepted(_)));
+    rig.says(unnamed("2"));
+    assert!(matches!(rig.deliver("{}").await, Outcome::Accepted(_)));
+    assert_eq!(rig.messages().len(), 4);
+}
+
+#[tokio::test]
+async fn a_known_id_on_another_content_is_a_counted_duplicate_where_the_source_says_so() {
+    let mut rig = memory();
+    rig.policy.same_id = SameIdPolicy::Alone;
+    assert!(matches!(rig.deliver("a").await, Outcome::Accepted(_)));
+    assert!(matches!(rig.deliver("b").await, Outcome::Duplicate(_)));
+    assert!(rig.metric(r#"hookgate_same_id_other_body_total{tenant="t",source="s"} 1"#));
+    assert_eq!(rig.messages().len(), 1);
+}
+
+#[tokio::test]
+async fn refusals_and_handshakes_leave_nothing_behind() {
+    let rig = memory();
+    let answer = Response {
+        status: Some(200),
+        headers: vec![],
+        body: "challenge".into(),
+    };
+    rig.says(Ok(Verdict::Respond(answer.clone())));
+    assert_eq!(rig.deliver("{}").await, Outcome::Handshake(answer));
+    rig.says(Ok(Verdict::Reject(Rejection::new(
+        RejectKind::BadSignature,
+        "no",
+    ))));
+    assert_eq!(
+        rig.deliver("{}").await,
+        Outcome::Rejected(RejectKind::BadSignature)
+    );
+    rig.says(Err(PluginFault::OutOfFuel { limit: 1 }));
+    assert_eq!(rig.deliver("{}").await, Outcome::PluginFault);
+    rig.says(Err(PluginFault::WallClock {
+        limit: Duration::ZERO,
+    }));
+    assert_eq!(rig.deliver("{}").await, Outcome::PluginSlow);
+    // Anyone can send a request that exhausts the plugin's limits, so it is not counted as a plugin fault. The request
+    // may be genuine, so the sender is asked to retry.
+    let reason = String::new;
+    rig.says(Err(PluginFault::Exhausted { reason: reason() }));
+    assert_eq!(rig.deliver("{}").await, Outcome::PluginFault);
+    rig.says(Err(PluginFault::TooCostly { reason: reason() }));
+    assert_eq!(rig.deliver("{}").await, Outcome::TooLarge);
+    assert!(rig.messages().is_empty());
+    let kept = [
+        "401 bad-signature",
+        "413 too-costly",
+        "500 plugin-fault",
+        "500 too-costly",
+        "503 plugin-fault",
+    ];
+    assert_eq!(rig.rejects(), kept);
+    assert!(rig.metric(r#"hookgate_plugin_faults_total{plugin="acme",kind="fuel"} 1"#));
+    let metrics = rig.gateway.telemetry.encode();
+    assert!(metrics.contains("reason=\"too-costly\"} 2"), "{metrics}");
+    assert!(!metrics.contains("kind=\"too-costly\""), "{metrics}");
+}
+
+#[tokio::test]
+async fn options_that_do_not_fit_one_another_are_no_final_refusal() {
+    let rig = memory();
+    rig.says(Ok(Verdict::Reject(Rejection::new(
+        RejectKind::Malformed,
+        "configuration: signed contains {id}, but the option id is not set",
+    ))));
+    assert_eq!(rig.deliver("{}").await, Outcome::Unavailable);
+    let metrics = rig.gateway.telemetry.encode();
+    assert!(metrics.contains("reason=\"configuration\"} 1"), "{metrics}");
+    assert_eq!(rig.rejects(), ["503 configuration"]);
+    assert!(rig.messages().is_empty());
+}
+
+#[tokio::test]
+async fn of_a_flood_of_bad_signatures_only_some_requests_are_kept() {
+    let rig = memory();
+    let rejection = Rejection::new(RejectKind::BadSignature, "no");
+    rig.says(Ok(Verdict::Reject(rejection)));
+    let is_bare = |reject: &Arc<RejectedDelivery>| reject.request.is_none();
+    let mut sent = 0;
+    while !rig.gateway.rejects.newest().iter().any(is_bare) {
+        for _ in 0..100 {
+            rig.deliver("{}").await;
+        }
+        sent += 100;
+        assert!(sent < 100_000, "each request is kept");
+    }
+    assert!(sent > 5000, "{sent}");
+    assert!(!rig.gateway.rejects.newest().iter().all(is_bare));
+}
+
+#[tokio::test]
+async fn a_flood_of_handshakes_is_told_to_come_later_and_leaves_events_alone() {
+    let rig = memory();
+    let answer = Response {
+        status: Some(200),
+        headers: vec![],
+        body: "challenge".into(),
+    };
+    rig.says(Ok(Verdict::Respond(answer)));
+    let mut later = 0;
+    for _ in 0..200 {
+        later += usize::from(matches!(
+            rig.deliver("{}").await,
+            Outcome::Overloaded { .. }
+        ));
+    }
+    assert!(later > 100, "{later} of 200");
+    assert_eq!(rig.rejects(), ["429 handshake-rate"]);
+    rig.says(Ok(Verdict::Accept(event("e1"))));
+    assert!(matches!(rig.deliver("{}").await, Outcome::Accepted(_)));
+}
+
+#[tokio::test]
+async fn a_message_above_the_queues_limit_is_refused_and_can_be_delivered_once_it_fits() {
+    let rig = memory();
+    let takes = |max_message| {
+        let limits = QueueLimits {
+            max_message,
+            ..QueueLimits::default()
+        };
+        rig.gateway.queue_limits.store(Arc::new(limits));
+    };
+    takes(100);
+    assert_eq!(rig.deliver("{}").await, Outcome::TooLarge);
+    takes(MAX_MESSAGE);
+    assert!(matches!(rig.deliver("{}").await, Outcome::Accepted(_)));
+}
+
+#[tokio::test]
+async fn an_answer_that_the_plugin_asks_for_is_kept_for_duplicates() {
+    let rig = memory();
+    let wanted = Response {
+        status: Some(204),
+        headers: vec![],
+        body: Bytes::new(),
+    };
+    rig.says(Ok(Verdict::Accept(Event {
+        response: Some(wanted.clone()),
+        ..event("e1")
+    })));
+    assert_eq!(rig.deliver("{}").await, Outcome::Accepted(wanted.clone()));
+    assert_eq!(rig.deliver("{}").await, Outcome::Duplicate(wanted));
+}
+
+#[tokio::test]
+async fn a_dropped_connection_does_not_cancel_the_event() {
+    let rig = embedded();
+    let mut delivery = Box::pin(rig.deliver("{}"));
+    // One poll authenticates the delivery, registers it as in flight and starts the work. Then the provider
+    // disconnects.
+    assert!(futures_poll(delivery.as_mut()).is_pending());
+    drop(delivery);
+    assert!(rig.gateway.drain(Duration::from_secs(30)).await);
+    assert_eq!(rig.messages().len(), 1);
+    assert!(matches!(rig.deliver("{}").await, Outcome::Duplicate(_)));
+}
+
+fn futures_poll<F: Future>(future: std::pin::Pin<&mut F>) -> std::task::Poll<F::Output> {
+    future.poll(&mut std::task::Context::from_waker(std::task::Waker::noop()))
+}
+
+/// A queue that first returns the scripted results and then behaves like the in-memory queue.
+struct Scripted {
+    pair: MemoryPair,
+    sends: Mutex<Vec<Send>>,
+    tried: AtomicUsize,
+}
+
+#[derive(Clone, Copy)]
+enum Send {
+    Refused,
+    LostBefore,
+    LostAfter,
+    Panics,
+}
+
+impl EventQueue for Scripted {
+    async fn send(&self, message: &Message, lease: &Deadline) -> Result<SendResult, QueueError> {
+        self.tried.fetch_add(1, Ordering::SeqCst);
+        let next = {
+            let mut sends = self.sends.lock().unwrap();
+            if sends.is_empty() {
+                None
+            } else {
+                Some(sends.remove(0))
+            }
+        };
+        match next {
+            Some(Send::Refused) => Err(QueueError::Refused("AccessDenied".into())),
+            Some(Send::LostBefore) => Err(QueueError::Ambiguous("reset".into())),
+            Some(Send::LostAfter) => {
+                self.pair.queue.send(message, lease).await?;
+                Err(QueueError::Ambiguous("reset".into()))
+            }
+            Some(Send::Panics) => {
+                // Let other deliveries join as followers before the panic.
+                tokio::task::yield_now().await;
+                panic!("a bug in an adapter")
+            }
+            None => self.pair.queue.send(message, lease).await,
+        }
+    }
+
+    fn name(&self) -> &'static str {
+        "scripted"
+    }
+}
+
+impl Backend for Scripted {
+    type Store = MemoryStore;
+    type Queue = Self;
+    type Atomic = std::convert::Infallible;
+
+    fn store(&self) -> &MemoryStore {
+        &self.pair.store
+    }
+
+    fn queue(&self) -> &Self {
+        self
+    }
+
+    fn browse(&self) -> Option<&dyn Browse> {
+        self.pair.browse()
+    }
+}
+
+fn scripted(sends: &[Send]) -> TestGateway<Scripted> {
+    TestGateway::new(|clock| Scripted {
+        pair: MemoryPair::new(clock, Duration::from_secs(300)),
+        sends: Mutex::new(sends.to_vec()),
+        tried: AtomicUsize::new(0),
+    })
+}
+
+impl TestGateway<Scripted> {
+    async fn claim(&self) -> Option<Claim> {
+        self.gateway
+            .backend
+            .pair
+            .store
+            .look("t.s.e1")
+            .await
+            .unwrap()
+    }
+
+    fn tried(&self) -> usize {
+        self.gateway.backend.tried.load(Ordering::SeqCst)
+    }
+}
+
+#[tokio::test]
+async fn a_definite_refusal_deletes_the_claim() {
+    let rig = scripted(&[Send::Refused]);
+    assert_eq!(rig.deliver("{}").await, Outcome::Unavailable);
+    assert_eq!(rig.claim().await, None);
+    assert!(matches!(rig.deliver("{}").await, Outcome::Accepted(_)));
+}
+
+#[tokio::test]
+async fn a_refusal_after_an_ambiguous_send_is_not_definite_and_keeps_the_record() {
+    let rig = scripted(&[Send::LostAfter, Send::Refused]);
+    assert_eq!(rig.deliver("{}").await, Outcome::Unavailable);
+    let claim = rig.claim().await.unwrap();
+    assert_eq!(
+        (claim.state, claim.lease_left(NOON)),
+        (ClaimState::Processing, None)
+    );
+    // The retry takes over the claim, and the queue deduplicates its message against the first one.
+    assert!(matches!(rig.deliver("{}").await, Outcome::Accepted(_)));
+    assert_eq!(rig.messages().len(), 1);
+}
+
+#[tokio::test]
+async fn a_refusal_of_a_taker_is_not_definite_and_keeps_the_record() {
+    let rig = scripted(&[Send::LostAfter, Send::Refused, Send::Refused]);
+    assert_eq!(rig.deliver("{}").await, Outcome::Unavailable);
+    // This delivery took over the claim and saw only a rejection, but the previous owner's message is in the queue.
+    assert_eq!(rig.deliver("{}").await, Outcome::Unavailable);
+    assert_eq!(rig.claim().await.unwrap().first_at, NOON);
+    assert!(matches!(rig.deliver("{}").await, Outcome::Accepted(_)));
+    assert_eq!(rig.messages().len(), 1);
+}
+
+#[tokio::test]
+async fn an_ambiguous_send_is_sent_again_with_the_same_ids() {
+    let rig = scripted(&[Send::LostBefore, Send::LostAfter, Send::LostAfter]);
+    assert!(matches!(rig.deliver("{}").await, Outcome::Accepted(_)));
+    assert_eq!((rig.tried(), rig.messages().len()), (4, 1));
+}
+
+#[tokio::test]
+async fn a_takeover_long_after_the_first_claim_flags_a_possible_duplicate() {
+    for (later, flagged) in [(200, false), (310, true)] {
+        let rig = scripted(&[Send::LostAfter, Send::Refused]);
+        assert_eq!(rig.deliver("{}").await, Outcome::Unavailable);
+        rig.clock.advance(Duration::from_secs(later));
+        assert!(matches!(rig.deliver("{}").await, Outcome::Accepted(_)));
+        let messages = rig.messages();
+        let context = messages
+            .last()
+            .unwrap()
+            .message
+            .attribute("hookgate")
+            .unwrap();
+        assert_eq!(
+            context.contains("possible-duplicate"),
+            flagged && messages.len() == 2
+        );
+        assert_eq!(messages.len(), if flagged { 2 } else { 1 });
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_taker_that_may_send_after_the_window_flags_its_message_from_the_start() {
+    let lost = [Send::LostBefore; 100];
+    let rig = scripted(&[&[Send::LostAfter, Send::Refused], &lost[..]].concat());
+    assert_eq!(rig.deliver("{}").await, Outcome::Unavailable);
+    // The takeover starts inside the deduplication window, but its 4 s lease ends after the window.
+    rig.clock.advance(Duration::from_millis(297_900));
+    let goes_on = async {
+        while rig.tried() < 4 {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+        rig.clock.advance(Duration::from_secs(3));
+        rig.gateway.backend.sends.lock().unwrap().clear();
+    };
+    let (outcome, ()) = tokio::join!(rig.deliver("{}"), goes_on);
+    assert!(matches!(outcome, Outcome::Accepted(_)), "{outcome:?}");
+    let flagged = rig.messages().into_iter().map(|held| {
+        let context = held.message.attribute("hookgate").map(str::to_owned);
+        context.is_some_and(|context| context.contains("possible-duplicate"))
+    });
+    assert_eq!(flagged.collect::<Vec<_>>(), [false, true]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_owner_whose_queue_never_confirms_ends_with_its_lease() {
+    let rig = scripted(&[Send::LostBefore; 1000]);
+    let goes_on = async {
+        while rig.tried() < 2 {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+        rig.clock.advance(Duration::from_secs(5));
+    };
+    let (outcome, ()) = tokio::join!(rig.deliver("{}"), goes_on);
+    assert_eq!(outcome, Outcome::Unavailable);
+    assert!(rig.gateway.drain(Duration::from_secs(30)).await);
+    assert_eq!(rig.claim().await.unwrap().lease_until, 0);
+}
+
+#[tokio::test]
+async fn followers_of_a_leader_that_panics_are_told_to_come_again() {
+    let rig = Arc::new(scripted(&[Send::Panics]));
+    let copies: Vec<_> = (0..8)
+        .map(|_| {
+            let rig = Arc::clone(&rig);
+            tokio::spawn(async move { rig.deliver("{}").await })
+        })
+        .collect();
+    for copy in copies {
+        assert_eq!(copy.await.unwrap(), Outcome::Unavailable);
+    }
+    // The failed owner holds the claim until its lease expires. After that, nothing in this process blocks the event.
+    rig.clock.advance(Duration::from_secs(5));
+    assert!(matches!(rig.deliver("{}").await, Outcome::Accepted(_)));
+    assert!(rig.metric("hookgate_running_deliveries 0"));
+}
+
+impl TestGateway<MemoryPair> {
+    /// Claims the event on behalf of another gateway instance, with an unexpired lease.
+    async fn claimed_elsewhere(&self) -> ClaimToken {
+        let request = ClaimRequest {
+            key: "t.s.e1".into(),
+            token: ClaimToken::new(),
+            lease: Duration::from_secs(30),
+            group: "t.s.e1".into(),
+            queue: "memory".into(),
+            content: content_of("{}"),
+            any_content: false,
+            ttl: Duration::from_secs(86_400),
+            take_over: None,
+        };
+        let claimed = self.gateway.backend.store.claim(&request).await.unwrap();
+        assert!(matches!(claimed, ClaimResult::Owner(_)));
+        request.token
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_delivery_of_an_event_in_flight_elsewhere_is_told_to_come_again_at_its_deadline() {
+    let rig = memory();
+    rig.claimed_elsewhere().await;
+    let started = Instant::now();
+    let (leader, follower) = tokio::join!(rig.deliver("{}"), rig.deliver("{}"));
+    assert_eq!((leader, follower), (Outcome::InFlight, Outcome::InFlight));
+    assert_eq!(started.elapsed(), rig.policy.answer_deadline);
+    assert!(rig.messages().is_empty());
+    // The follower dropped its request before waiting, so only one rejection includes the request.
+    let kept = rig.gateway.rejects.newest();
+    let kept = kept.iter().map(|it| (it.status, it.request.is_some()));
+    let mut kept: Vec<_> = kept.collect();
+    kept.sort_unstable();
+    assert_eq!(kept, [(409, false), (409, true)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_delivery_that_waits_finds_the_other_owners_answer() {
+    let rig = memory();
+    let token = rig.claimed_elsewhere().await;
+    let settle = async {
+        tokio::time::sleep(Duration::from_millis(500)).await;
+        let store = &rig.gateway.backend.store;
+        let mut claim = store.look("t.s.e1").await.unwrap().unwrap();
+        assert_eq!(claim.token, token);
+        claim.state = ClaimState::Accepted;
+        claim.response = Some(Response {
+            status: None,
+            headers: vec![],
+            body: "first".into(),
+        });
+        let key = "t.s.e1".to_owned();
+        store.settle(&Settlement { key, claim }).await.unwrap();
+    };
+    let (outcome, ()) = tokio::join!(rig.deliver("{}"), settle);
+    assert!(matches!(&outcome, Outcome::Duplicate(_)), "{outcome:?}");
+    assert_eq!(body(&outcome), "first");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_provider_that_never_comes_again_takes_the_claim_over_within_its_deadline() {
+    let mut rig = memory();
+    rig.policy.in_flight = InFlightPolicy::TakeOver;
+    let stale = rig.claimed_elsewhere().await;
+    let outcome = rig.deliver("{}").await;
+    assert!(matches!(outcome, Outcome::Accepted(_)), "{outcome:?}");
+    assert_eq!(rig.messages().len(), 1);
+    // The previous owner can no longer release the claim.
+    let store = &rig.gateway.backend.store;
+    store
+        .release("t.s.e1", stale, Release::Delete)
+        .await
+        .unwrap();
+    assert_eq!(
+        store.look("t.s.e1").await.unwrap().unwrap().state,
+        ClaimState::Accepted
+    );
+}
+
+mod identity;
+mod policies;

@@ -1,0 +1,815 @@
+//! Tests the behavior that a source's policy controls: backpressure, claim store outages, throttling and redelivery.
+
+mod spill;
+
+use std::sync::atomic::AtomicBool;
+
+use hookgate_backend::queue::QueueDepth;
+use hookgate_backend::store::StoreError;
+use hookgate_plugin_host::Manifest;
+
+use super::*;
+use crate::outcome::OverloadLimit;
+use crate::pressure::PressureLimits;
+use crate::tenants::{RateLimit, TenantLimits};
+
+/// An in-memory backend whose claim store can be made unreachable and whose queue can throttle.
+struct Weak {
+    pair: MemoryPair,
+    is_down: AtomicBool,
+    throttles: AtomicUsize,
+    claims: AtomicUsize,
+    /// Makes `look` fail while the other store operations succeed.
+    looks_fail: AtomicBool,
+    /// Makes `settle` fail while the other store operations succeed.
+    settles_fail: AtomicBool,
+    /// Makes `settle` succeed but report that too few replicas confirmed it.
+    replicas_miss: AtomicBool,
+    /// Makes the next `forget` take effect but lose its response.
+    forgets_lost: AtomicBool,
+    /// The queue of each send, by the name that claims record. `before_is_there` controls whether the previously
+    /// configured queue still exists.
+    sent_to: Mutex<Vec<String>>,
+    before_is_there: AtomicBool,
+}
+
+impl Weak {
+    fn up(&self) -> Result<&MemoryStore, StoreError> {
+        if self.is_down.load(Ordering::SeqCst) {
+            return Err(StoreError::Ambiguous("no answer".into()));
+        }
+        Ok(&self.pair.store)
+    }
+}
+
+impl ClaimStore for Weak {
+    async fn claim(&self, request: &ClaimRequest) -> Result<ClaimResult, StoreError> {
+        self.claims.fetch_add(1, Ordering::SeqCst);
+        self.up()?.claim(request).await
+    }
+
+    async fn settle(&self, settlement: &Settlement) -> Result<Replication, StoreError> {
+        if self.settles_fail.load(Ordering::SeqCst) {
+            return Err(StoreError::Ambiguous("no answer".into()));
+        }
+        let kept = self.up()?.settle(settlement).await?;
+        Ok(if self.replicas_miss.load(Ordering::SeqCst) {
+            Replication::ByTooFew
+        } else {
+            kept
+        })
+    }
+
+    async fn release(&self, key: &str, token: ClaimToken, how: Release) -> Result<(), StoreError> {
+        self.up()?.release(key, token, how).await
+    }
+
+    async fn forget(&self, key: &str, asked: &ReopenRequest) -> Result<bool, StoreError> {
+        let forgotten = self.up()?.forget(key, asked).await;
+        if self.forgets_lost.swap(false, Ordering::SeqCst) {
+            return Err(StoreError::Ambiguous("the answer was lost".into()));
+        }
+        forgotten
+    }
+
+    async fn look(&self, key: &str) -> Result<Option<Claim>, StoreError> {
+        if self.looks_fail.load(Ordering::SeqCst) {
+            return Err(StoreError::Ambiguous("no answer".into()));
+        }
+        self.up()?.look(key).await
+    }
+}
+
+impl EventQueue for Weak {
+    async fn send(&self, message: &Message, lease: &Deadline) -> Result<SendResult, QueueError> {
+        let left = self.throttles.load(Ordering::SeqCst);
+        if left > 0 {
+            self.throttles.store(left - 1, Ordering::SeqCst);
+            return Err(QueueError::Busy("RequestThrottled".into()));
+        }
+        self.pair.queue.send(message, lease).await
+    }
+
+    async fn send_recorded(
+        &self,
+        queue: &str,
+        message: &Message,
+        lease: &Deadline,
+    ) -> Result<SendResult, QueueError> {
+        self.sent_to.lock().unwrap().push(queue.to_owned());
+        if queue != self.name() && !self.before_is_there.load(Ordering::SeqCst) {
+            return Err(QueueError::Gone("QueueDoesNotExist".into()));
+        }
+        self.send(message, lease).await
+    }
+
+    fn name(&self) -> &str {
+        self.pair.queue.name()
+    }
+}
+
+impl Backend for Weak {
+    type Store = Self;
+    type Queue = Self;
+    type Atomic = std::convert::Infallible;
+
+    fn store(&self) -> &Self {
+        self
+    }
+
+    fn queue(&self) -> &Self {
+        self
+    }
+
+    fn browse(&self) -> Option<&dyn Browse> {
+        self.pair.browse()
+    }
+}
+
+fn weak() -> TestGateway<Weak> {
+    let mut rig = TestGateway::new(|clock| Weak {
+        pair: MemoryPair::new(clock, Duration::from_secs(300)),
+        is_down: AtomicBool::new(false),
+        throttles: AtomicUsize::new(0),
+        claims: AtomicUsize::new(0),
+        looks_fail: AtomicBool::new(false),
+        settles_fail: AtomicBool::new(false),
+        replicas_miss: AtomicBool::new(false),
+        forgets_lost: AtomicBool::new(false),
+        sent_to: Mutex::default(),
+        before_is_there: AtomicBool::new(false),
+    });
+    rig.policy.answer_deadline = Duration::from_millis(200);
+    rig
+}
+
+/// Returns a `Weak` gateway with water marks of 60 and 100 messages and the given queue depth.
+fn pressed(depth: u64) -> TestGateway<Weak> {
+    let mut rig = weak();
+    let gateway = Arc::get_mut(&mut rig.gateway).unwrap();
+    let limits = PressureLimits {
+        high_water: 100,
+        low_water: 60,
+        ..PressureLimits::default()
+    };
+    gateway.pressure.limit(limits);
+    deepen(&rig, depth);
+    rig
+}
+
+fn deepen(rig: &TestGateway<Weak>, visible: u64) {
+    let depth = QueueDepth {
+        visible,
+        ..QueueDepth::default()
+    };
+    rig.gateway.pressure.poll(Some(Ok(depth)));
+}
+
+impl TestGateway<Weak> {
+    fn down(&self, is_down: bool) {
+        self.gateway
+            .backend
+            .is_down
+            .store(is_down, Ordering::SeqCst);
+    }
+
+    async fn event(&self, id: &str) -> Outcome {
+        self.says(Ok(Verdict::Accept(event(id))));
+        self.deliver("{}").await
+    }
+
+    fn flags(&self, place: usize) -> bool {
+        let messages = self.messages();
+        let context = messages[place].message.attribute("hookgate").unwrap();
+        context.contains("possible-duplicate")
+    }
+
+    async fn settled(&self, key: &str) -> Claim {
+        for _ in 0..10_000 {
+            if let Ok(Some(claim)) = self.gateway.backend.pair.store.look(key).await
+                && claim.state == ClaimState::Accepted
+            {
+                return claim;
+            }
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+        panic!("{key} is not settled");
+    }
+}
+
+#[tokio::test]
+async fn a_queue_too_deep_refuses_new_events_and_answers_known_ones() {
+    let rig = pressed(0);
+    assert!(matches!(rig.event("known").await, Outcome::Accepted(_)));
+    rig.settled("t.s.known").await;
+    deepen(&rig, 100);
+    let claims = rig.gateway.backend.claims.load(Ordering::SeqCst);
+    let refused = rig.event("new").await;
+    let Outcome::Overloaded { retry_after, .. } = refused else {
+        panic!("{refused:?}")
+    };
+    assert!((5..=15).contains(&retry_after), "{retry_after}");
+    assert_eq!(rig.rejects(), ["429 overloaded"]);
+    assert!(matches!(rig.event("known").await, Outcome::Duplicate(_)));
+    let now = rig.gateway.backend.claims.load(Ordering::SeqCst);
+    assert_eq!(now, claims, "under pressure the store is only read");
+    assert_eq!(rig.messages().len(), 1);
+    deepen(&rig, 79);
+    deepen(&rig, 0);
+    assert!(matches!(rig.event("new").await, Outcome::Accepted(_)));
+}
+
+#[tokio::test]
+async fn an_event_whose_claim_cannot_be_read_is_accepted_without_counting_against_the_rate() {
+    let mut rig = weak();
+    let rate = RateLimit {
+        interval: Duration::from_hours(1),
+        burst: NonZeroU32::MIN,
+    };
+    rig.quota = Arc::new(TenantQuota::new(TenantLimits {
+        rate: Some(rate),
+        ..TenantLimits::default()
+    }));
+    for (id, looks_fail, status) in [("e1", true, 202), ("e2", false, 202), ("e3", false, 429)] {
+        rig.gateway
+            .backend
+            .looks_fail
+            .store(looks_fail, Ordering::SeqCst);
+        assert_eq!(rig.event(id).await.answer(None).status, status, "{id}");
+    }
+}
+
+#[tokio::test]
+async fn under_pressure_another_event_with_a_known_id_is_refused_and_no_duplicate() {
+    let rig = pressed(0);
+    assert!(matches!(rig.event("known").await, Outcome::Accepted(_)));
+    rig.settled("t.s.known").await;
+    let other = async || {
+        rig.says(Ok(Verdict::Accept(event("known"))));
+        rig.deliver("another content").await
+    };
+    deepen(&rig, 100);
+    let refused = other().await;
+    assert!(matches!(refused, Outcome::Overloaded { .. }), "{refused:?}");
+    deepen(&rig, 0);
+    assert!(matches!(other().await, Outcome::Accepted(_)));
+    assert_eq!(rig.messages().len(), 2);
+}
+
+#[tokio::test]
+async fn a_lapsed_claim_within_the_window_goes_on_under_pressure_and_an_older_one_does_not() {
+    let rig = pressed(0);
+    let claim = |key: &str| ClaimRequest {
+        key: key.into(),
+        token: ClaimToken::new(),
+        lease: Duration::from_secs(4),
+        group: "e".into(),
+        queue: "q".into(),
+        content: content_of("{}"),
+        any_content: false,
+        ttl: Duration::from_secs(86_400),
+        take_over: None,
+    };
+    let store = &rig.gateway.backend.pair.store;
+    store.claim(&claim("t.s.old")).await.unwrap();
+    rig.clock.advance(Duration::from_secs(295));
+    store.claim(&claim("t.s.young")).await.unwrap();
+    rig.clock.advance(Duration::from_secs(5));
+    deepen(&rig, 100);
+    assert!(matches!(rig.event("old").await, Outcome::Overloaded { .. }));
+    assert!(matches!(rig.event("young").await, Outcome::Accepted(_)));
+}
+
+#[tokio::test]
+async fn a_provider_that_takes_429_as_final_is_told_503() {
+    let manifest = r#"{"v":1,"name":"okta","version":"1","retries_on":["5xx"]}"#;
+    let manifest = Manifest::parse(manifest).unwrap();
+    let answer = Outcome::Overloaded {
+        retry_after: 7,
+        limit: OverloadLimit::Pressure,
+    }
+    .answer(Some(&manifest));
+    assert_eq!(answer.status, 503);
+    let answer = Outcome::Overloaded {
+        retry_after: 7,
+        limit: OverloadLimit::Pressure,
+    }
+    .answer(None);
+    assert_eq!(answer.status, 429);
+    assert!(answer.headers.contains(&("retry-after".into(), "7".into())));
+}
+
+#[tokio::test]
+async fn while_the_store_is_out_of_reach_events_are_rejected_unless_the_source_forwards() {
+    let mut rig = weak();
+    rig.down(true);
+    assert_eq!(rig.event("e1").await, Outcome::Unavailable);
+    assert!(rig.messages().is_empty());
+    rig.policy.claim_outage = ClaimOutage::Forward;
+    let first = rig.event("e2").await;
+    assert!(matches!(first, Outcome::Accepted(_)), "{first:?}");
+    assert!(rig.flags(0), "nobody knows whether others sent it");
+    assert!(rig.metric("hookgate_unclaimed_total{tenant=\"t\",source=\"s\"} 1"));
+    // This process still recognizes the event. Once the store recovers, every instance does.
+    assert!(matches!(rig.event("e2").await, Outcome::Duplicate(_)));
+    rig.down(false);
+    let claim = rig.settled("t.s.e2").await;
+    assert_eq!(claim.generation, 0);
+    assert!(matches!(rig.event("e2").await, Outcome::Duplicate(_)));
+    assert_eq!(rig.messages().len(), 1);
+    assert!(matches!(rig.event("e3").await, Outcome::Accepted(_)));
+    assert!(!rig.flags(1));
+}
+
+#[tokio::test]
+async fn while_the_store_is_out_of_reach_one_event_a_second_waits_for_it() {
+    let mut rig = weak();
+    rig.policy.claim_outage = ClaimOutage::Forward;
+    rig.gateway
+        .backend
+        .settles_fail
+        .store(true, Ordering::SeqCst);
+    rig.down(true);
+    let claims = |rig: &TestGateway<Weak>| rig.gateway.backend.claims.load(Ordering::SeqCst);
+    for second in 0..3 {
+        let mut before = claims(&rig);
+        for event in 0..5 {
+            let outcome = rig.event(&format!("{second}.{event}")).await;
+            assert!(matches!(outcome, Outcome::Accepted(_)), "{outcome:?}");
+            let asked = claims(&rig) > before;
+            assert_eq!(asked, event == 0, "{second}.{event}");
+            before = claims(&rig);
+        }
+        rig.clock.advance(Duration::from_secs(1));
+    }
+    rig.down(false);
+    for place in 15..17 {
+        rig.event(&format!("back.{place}")).await;
+        assert!(!rig.flags(place), "it is claimed");
+    }
+}
+
+#[tokio::test]
+async fn a_source_that_does_without_the_store_does_so_under_pressure_too() {
+    let mut rig = pressed(100);
+    rig.policy.claim_outage = ClaimOutage::Forward;
+    rig.down(true);
+    let outcome = rig.event("e1").await;
+    assert!(matches!(outcome, Outcome::Accepted(_)), "{outcome:?}");
+    assert!(rig.flags(0));
+}
+
+#[tokio::test]
+async fn an_event_that_waits_to_be_settled_holds_no_body() {
+    let mut rig = weak();
+    rig.policy.claim_outage = ClaimOutage::Forward;
+    rig.down(true);
+    let held = Arc::new(());
+    let delivery = Arc::new(Delivery {
+        id: uuid::Uuid::new_v4(),
+        received_at: rig.clock.wall_ms(),
+        method: Method::POST,
+        target: "/in/t/s".into(),
+        rest: String::new(),
+        headers: HeaderMap::new(),
+        body: Bytes::from_static(b"{}"),
+    });
+    let (weak, hold) = (Arc::downgrade(&delivery), Arc::clone(&held));
+    let gateway = &rig.gateway;
+    let outcome = gateway
+        .deliver(&rig.source(), delivery, Instant::now(), hold)
+        .await;
+    assert!(matches!(outcome, Outcome::Accepted(_)), "{outcome:?}");
+    rig.plugin.forget();
+    let is_free = async {
+        while weak.upgrade().is_some() || Arc::strong_count(&held) > 1 {
+            tokio::task::yield_now().await;
+        }
+    };
+    timeout(Duration::from_secs(10), is_free).await.unwrap();
+    assert!(
+        rig.metric("hookgate_running_deliveries 0"),
+        "what waits to be settled is no event at work"
+    );
+    assert!(
+        rig.gateway
+            .backend
+            .pair
+            .store
+            .look("t.s.e1")
+            .await
+            .unwrap()
+            .is_none()
+    );
+    rig.down(false);
+    rig.settled("t.s.e1").await;
+}
+
+#[tokio::test]
+async fn a_throttled_send_is_tried_again_and_given_up_at_the_deadline_with_its_claim() {
+    let rig = weak();
+    rig.gateway.backend.throttles.store(2, Ordering::SeqCst);
+    assert!(matches!(rig.event("soon").await, Outcome::Accepted(_)));
+    rig.gateway
+        .backend
+        .throttles
+        .store(usize::MAX, Ordering::SeqCst);
+    assert_eq!(rig.event("never").await, Outcome::Unavailable);
+    let released = || async {
+        rig.gateway
+            .backend
+            .pair
+            .store
+            .look("t.s.never")
+            .await
+            .unwrap()
+            .is_none()
+    };
+    for _ in 0..1000 {
+        if released().await {
+            break;
+        }
+        tokio::time::sleep(Duration::from_millis(1)).await;
+    }
+    assert!(released().await, "nothing was sent: the claim is deleted");
+}
+
+#[tokio::test]
+async fn a_late_delivery_of_an_accepted_event_is_one_more_message_where_the_source_says_so() {
+    let mut rig = weak();
+    rig.policy.redelivery_after = Some(Duration::from_secs(600));
+    let first = rig.event("e1").await;
+    rig.settled("t.s.e1").await;
+    rig.clock.advance(Duration::from_secs(600));
+    assert!(
+        matches!(rig.event("e1").await, Outcome::Duplicate(_)),
+        "not late yet"
+    );
+    rig.clock.advance(Duration::from_millis(1));
+    let again = rig.event("e1").await;
+    assert!(matches!(again, Outcome::Accepted(_)), "{again:?}");
+    let claim = rig.settled("t.s.e1").await;
+    assert_eq!(claim.generation, 1);
+    let ids: Vec<_> = rig
+        .messages()
+        .iter()
+        .map(|held| held.message.deduplication_id.clone())
+        .collect();
+    assert_eq!(ids, ["t.s.e1", "t.s.e1~1"]);
+    let id_of = |place: usize| {
+        rig.messages()[place]
+            .message
+            .attribute("ce-id")
+            .map(str::to_owned)
+    };
+    assert_eq!(id_of(0), id_of(1), "one event");
+    assert!(!rig.flags(1), "somebody asked for it");
+    assert!(matches!(rig.event("e1").await, Outcome::Duplicate(_)));
+    assert_ne!(body(&first), body(&again), "each has its own first answer");
+}
+
+#[tokio::test]
+async fn an_event_is_redelivered_from_one_database_too() {
+    let mut rig = embedded();
+    rig.policy.redelivery_after = Some(Duration::from_secs(600));
+    assert!(matches!(rig.deliver("{}").await, Outcome::Accepted(_)));
+    rig.clock.advance(Duration::from_secs(601));
+    assert!(matches!(rig.deliver("{}").await, Outcome::Accepted(_)));
+    assert!(matches!(rig.deliver("{}").await, Outcome::Duplicate(_)));
+    let ids: Vec<_> = rig
+        .messages()
+        .iter()
+        .map(|held| held.message.deduplication_id.clone())
+        .collect();
+    assert_eq!(ids, ["t.s.e1", "t.s.e1~1"]);
+}
+
+#[tokio::test]
+async fn one_body_under_new_ids_is_counted() {
+    let rig = weak();
+    for id in ["e1", "e2", "e1"] {
+        rig.event(id).await;
+    }
+    assert!(rig.metric("hookgate_unstable_ids_total{tenant=\"t\",source=\"s\"} 1"));
+    assert_eq!(rig.messages().len(), 2);
+}
+
+#[tokio::test]
+async fn claims_outlive_what_the_queue_keeps_where_the_policy_follows_it() {
+    let mut rig = weak();
+    rig.policy.claim_ttl_follows_queue = true;
+    let days = |days: u64| days * 24 * 60 * 60;
+    rig.gateway.queue_limits.store(Arc::new(QueueLimits {
+        claims_live: Duration::from_secs(days(20)),
+        ..QueueLimits::default()
+    }));
+    rig.event("long").await;
+    let claim = rig.settled("t.s.long").await;
+    assert_eq!(claim.expires_at, NOON / 1000 + days(20));
+    rig.policy.claim_ttl_follows_queue = false;
+    rig.event("fixed").await;
+    let claim = rig.settled("t.s.fixed").await;
+    assert_eq!(claim.expires_at, NOON / 1000 + days(1));
+}
+
+#[tokio::test]
+async fn a_second_clock_counts_towards_a_possible_duplicate() {
+    for (skew, flagged) in [(0, false), (10, true)] {
+        let mut rig = weak();
+        Arc::get_mut(&mut rig.gateway).unwrap().timing.skew = Duration::from_secs(skew);
+        let mine = ClaimRequest {
+            key: "t.s.e1".into(),
+            token: ClaimToken::new(),
+            lease: Duration::from_secs(4),
+            group: "e".into(),
+            queue: "memory".into(),
+            content: content_of("{}"),
+            any_content: false,
+            ttl: Duration::from_secs(86_400),
+            take_over: None,
+        };
+        rig.gateway.backend.pair.store.claim(&mine).await.unwrap();
+        // 280 s plus the remaining lease (4 s) and the enqueue timeout (2 s) is 286 s. Twice the 10 s skew makes it 306
+        // s.
+        rig.clock.advance(Duration::from_secs(280));
+        assert!(matches!(rig.event("e1").await, Outcome::Accepted(_)));
+        assert_eq!(rig.flags(0), flagged, "{skew}");
+    }
+}
+
+/// Claims the event `e1` with a 4 s lease, as an owner that was configured with a different queue would have.
+async fn claimed_before(rig: &TestGateway<Weak>) {
+    let before = ClaimRequest {
+        key: "t.s.e1".into(),
+        token: ClaimToken::new(),
+        lease: Duration::from_secs(4),
+        group: "e".into(),
+        queue: "before".into(),
+        content: content_of("{}"),
+        any_content: false,
+        ttl: Duration::from_secs(86_400),
+        take_over: None,
+    };
+    rig.gateway.backend.pair.store.claim(&before).await.unwrap();
+}
+
+impl TestGateway<Weak> {
+    fn sent_to(&self) -> Vec<String> {
+        self.gateway.backend.sent_to.lock().unwrap().clone()
+    }
+}
+
+#[tokio::test]
+async fn a_taker_sends_to_the_recorded_queue_only_while_that_may_know_the_copy() {
+    for (later, is_there, sent_to, flagged) in [
+        (5, true, &["before"][..], false),
+        (5, false, &["before", "memory"], true),
+        (300, true, &["memory"], true),
+    ] {
+        let rig = weak();
+        rig.gateway
+            .backend
+            .before_is_there
+            .store(is_there, Ordering::SeqCst);
+        claimed_before(&rig).await;
+        rig.clock.advance(Duration::from_secs(later));
+        assert!(matches!(rig.event("e1").await, Outcome::Accepted(_)));
+        assert_eq!(rig.sent_to(), sent_to, "{later} s later, there: {is_there}");
+        assert_eq!(rig.flags(0), flagged, "{later} s later, there: {is_there}");
+        let claim = rig.settled("t.s.e1").await;
+        assert_eq!(
+            claim.queue,
+            *sent_to.last().unwrap(),
+            "the record says where it is"
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_redelivery_goes_to_the_queue_that_is_configured_now() {
+    let mut rig = weak();
+    rig.policy.redelivery_after = Some(Duration::from_secs(600));
+    rig.gateway
+        .backend
+        .before_is_there
+        .store(true, Ordering::SeqCst);
+    claimed_before(&rig).await;
+    rig.clock.advance(Duration::from_secs(5));
+    assert!(matches!(rig.event("e1").await, Outcome::Accepted(_)));
+    rig.settled("t.s.e1").await;
+    rig.clock.advance(Duration::from_secs(601));
+    assert!(matches!(rig.event("e1").await, Outcome::Accepted(_)));
+    assert_eq!(
+        rig.sent_to(),
+        ["before", "memory"],
+        "and not into the abandoned one"
+    );
+}
+
+#[tokio::test]
+async fn under_pressure_what_would_be_sent_again_is_refused_like_a_new_event() {
+    let mut rig = pressed(0);
+    rig.policy.redelivery_after = Some(Duration::from_secs(600));
+    assert!(matches!(rig.event("e1").await, Outcome::Accepted(_)));
+    rig.settled("t.s.e1").await;
+    deepen(&rig, 100);
+    assert!(matches!(rig.event("e1").await, Outcome::Duplicate(_)));
+    rig.clock.advance(Duration::from_secs(601));
+    deepen(&rig, 100);
+    let late = rig.event("e1").await;
+    assert!(
+        matches!(late, Outcome::Overloaded { .. }),
+        "200 would be a promise: {late:?}"
+    );
+    assert_eq!(rig.messages().len(), 1);
+}
+
+#[tokio::test]
+async fn one_database_asks_too_whether_too_much_waits() {
+    let mut rig = embedded();
+    assert!(matches!(rig.deliver("{}").await, Outcome::Accepted(_)));
+    let gateway = Arc::get_mut(&mut rig.gateway).unwrap();
+    let limits = PressureLimits {
+        high_water: 100,
+        low_water: 60,
+        ..PressureLimits::default()
+    };
+    gateway.pressure.limit(limits);
+    gateway.pressure.poll(Some(Ok(QueueDepth {
+        visible: 100,
+        ..QueueDepth::default()
+    })));
+    assert!(matches!(rig.deliver("{}").await, Outcome::Duplicate(_)));
+    rig.says(Ok(Verdict::Accept(event("new"))));
+    assert!(matches!(
+        rig.deliver("{}").await,
+        Outcome::Overloaded { .. }
+    ));
+    assert_eq!(rig.messages().len(), 1);
+}
+
+#[tokio::test]
+async fn a_redelivery_whose_forgetting_nobody_knows_of_is_sent_once_also_where_the_source_forwards()
+{
+    let mut rig = weak();
+    rig.policy.claim_outage = ClaimOutage::Forward;
+    rig.policy.redelivery_after = Some(Duration::from_secs(600));
+    assert!(matches!(rig.event("e1").await, Outcome::Accepted(_)));
+    rig.settled("t.s.e1").await;
+    rig.clock.advance(Duration::from_secs(601));
+    rig.gateway
+        .backend
+        .forgets_lost
+        .store(true, Ordering::SeqCst);
+    assert!(matches!(rig.event("e1").await, Outcome::Accepted(_)));
+    let ids: Vec<_> = rig
+        .messages()
+        .iter()
+        .map(|held| held.message.deduplication_id.clone())
+        .collect();
+    assert_eq!(ids, ["t.s.e1", "t.s.e1~1"]);
+    assert_eq!(rig.settled("t.s.e1").await.generation, 1);
+}
+
+#[tokio::test]
+async fn while_the_store_is_out_of_reach_no_event_is_taken_for_another() {
+    let mut rig = weak();
+    rig.policy.claim_outage = ClaimOutage::Forward;
+    rig.down(true);
+    let told = [("e1", "a"), ("e1", "b"), ("e1", "a"), ("e2", "a")];
+    for (id, body) in told {
+        rig.says(Ok(Verdict::Accept(event(id))));
+        let outcome = rig.deliver(body).await;
+        assert!(
+            matches!(outcome, Outcome::Accepted(_) | Outcome::Duplicate(_)),
+            "{id} {body}: {outcome:?}"
+        );
+    }
+    assert_eq!(
+        rig.messages().len(),
+        3,
+        "two contents of one id, and another id"
+    );
+    rig.down(false);
+    // After the store recovers, it knows each event either by its id or by its id and content.
+    rig.settled("t.s.e1").await;
+    rig.settled("t.s.e2").await;
+    for (id, body) in told {
+        rig.says(Ok(Verdict::Accept(event(id))));
+        let outcome = rig.deliver(body).await;
+        assert!(
+            matches!(outcome, Outcome::Duplicate(_)),
+            "{id} {body}: {outcome:?}"
+        );
+    }
+    assert_eq!(rig.messages().len(), 3);
+}
+
+#[tokio::test]
+async fn a_settlement_that_fails_waits_counts_for_no_work_and_answers_copies() {
+    let rig = weak();
+    rig.gateway
+        .backend
+        .settles_fail
+        .store(true, Ordering::SeqCst);
+    let first = rig.event("e1").await;
+    assert!(matches!(first, Outcome::Accepted(_)), "{first:?}");
+    let copy = rig.event("e1").await;
+    assert!(matches!(copy, Outcome::Duplicate(_)), "{copy:?}");
+    assert_eq!(body(&first), body(&copy));
+    assert!(rig.metric("hookgate_running_deliveries 0"));
+    let other = rig.deliver("another content").await;
+    assert!(
+        matches!(other, Outcome::Accepted(_)),
+        "known by its id, and another event: {other:?}"
+    );
+    rig.gateway
+        .backend
+        .settles_fail
+        .store(false, Ordering::SeqCst);
+    assert_eq!(rig.settled("t.s.e1").await.generation, 0);
+    assert!(rig.gateway.drain(Duration::from_secs(30)).await);
+}
+
+#[tokio::test]
+async fn what_too_few_replicas_hold_is_settled_and_counted() {
+    let rig = weak();
+    rig.gateway
+        .backend
+        .replicas_miss
+        .store(true, Ordering::SeqCst);
+    let first = rig.event("e1").await;
+    assert!(matches!(first, Outcome::Accepted(_)), "{first:?}");
+    rig.settled("t.s.e1").await;
+    assert!(rig.gateway.drain(Duration::from_secs(10)).await);
+    assert!(rig.metric("hookgate_unreplicated_total 1"), "asked once");
+    assert!(rig.metric("hookgate_unsettled_total 0"));
+}
+
+#[tokio::test]
+async fn thin_pings_need_no_claim_store_and_are_refused_under_pressure() {
+    let mut rig = weak();
+    rig.policy.repeat = RepeatPolicy::Deliver;
+    rig.down(true);
+    for _ in 0..2 {
+        assert!(matches!(rig.deliver("ping").await, Outcome::Accepted(_)));
+    }
+    assert_eq!(rig.messages().len(), 2);
+    let mut rig = pressed(100);
+    rig.policy.repeat = RepeatPolicy::Deliver;
+    let outcome = rig.deliver("ping").await;
+    assert!(matches!(outcome, Outcome::Overloaded { .. }), "{outcome:?}");
+}
+
+#[tokio::test]
+async fn a_stale_signature_is_not_refused_for_good_while_this_clock_is_known_to_be_wrong() {
+    let rig = weak();
+    let old = Event {
+        signed_at: Some(NOON - 400_000),
+        ..event("e1")
+    };
+    rig.says(Ok(Verdict::Accept(old)));
+    assert_eq!(
+        rig.deliver("{}").await,
+        Outcome::Rejected(RejectKind::Stale)
+    );
+    rig.gateway.clock_is_wrong.store(true, Ordering::SeqCst);
+    assert_eq!(rig.deliver("{}").await, Outcome::Unavailable);
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_refused_message_leaves_takeovers_to_all_others() {
+    let mut rig = scripted(&[Send::Refused]);
+    rig.policy.in_flight = InFlightPolicy::TakeOver;
+    rig.says(Ok(Verdict::Accept(event("refused"))));
+    assert_eq!(rig.deliver("{}").await, Outcome::Unavailable);
+    let elsewhere = ClaimRequest {
+        key: "t.s.e1".into(),
+        token: ClaimToken::new(),
+        lease: Duration::from_secs(30),
+        group: "t.s.e1".into(),
+        queue: "scripted".into(),
+        content: content_of("{}"),
+        any_content: false,
+        ttl: Duration::from_secs(86_400),
+        take_over: None,
+    };
+    rig.gateway
+        .backend
+        .pair
+        .store
+        .claim(&elsewhere)
+        .await
+        .unwrap();
+    rig.says(Ok(Verdict::Accept(event("e1"))));
+    let outcome = rig.deliver("{}").await;
+    assert!(matches!(outcome, Outcome::Accepted(_)), "{outcome:?}");
+}
+
+#[test]
+fn a_body_that_came_too_slowly_is_told_503_where_408_is_final() {
+    let manifest = r#"{"v":1,"name":"okta","version":"1","retries_on":["5xx"]}"#;
+    let manifest = Manifest::parse(manifest).unwrap();
+    assert_eq!(Outcome::TooSlow.answer(Some(&manifest)).status, 503);
+    assert_eq!(Outcome::TooSlow.answer(None).status, 408);
+}

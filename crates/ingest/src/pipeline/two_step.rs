@@ -1,0 +1,474 @@
+//! Accepts an event when the claim store and the queue are separate services: claims the event, sends the message,
+//! responds to the sender, and settles the claim.
+//!
+//! The owner's lease is checked when each send attempt is signed. A failure is *definite*, meaning that the message is
+//! certainly not in the queue, only if every attempt of every owner failed definitely. After an ambiguous attempt, the
+//! claim record is kept.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use hookgate_backend::Backend;
+use hookgate_backend::delivery::Message;
+use hookgate_backend::failpoint;
+use hookgate_backend::queue::{EventQueue, QueueError, SendResult};
+use hookgate_backend::store::{
+    Claim, ClaimRequest, ClaimResult, ClaimStore, ClaimToken, Grant, Lease, Release, ReopenRequest,
+    Settlement, StoreError,
+};
+use hookgate_process::clock::{Deadline, millis};
+use hookgate_telemetry::Step;
+use tokio::time::{Instant, timeout};
+
+use super::identify::Recurrence;
+use super::singleflight::LeaderGuard;
+use super::timing::{Backoff, DeadlineExceeded};
+use super::{Gateway, PendingEvent, StepResult};
+use crate::outcome::Outcome;
+use crate::tenants::{ClaimOutage, InFlightPolicy, SameIdPolicy};
+
+/// The reason why a delivery did not obtain the claim.
+enum ClaimFailure {
+    /// The delivery already has an outcome, or its key belongs to a different event.
+    Ended(StepResult),
+    /// The claim store failed. Includes the accepted record that the store returned before the failure, if any.
+    Outage(StoreError, Option<Box<Claim>>),
+}
+
+/// A send that the queue did not confirm.
+struct SendFailure {
+    /// The outcome for the sender.
+    outcome: Outcome,
+    /// True if it is certain that none of the attempts enqueued the message.
+    definite: bool,
+}
+
+impl<B: Backend> Gateway<B> {
+    /// Claims the event, sends its message, publishes the outcome, and then settles the claim. Returns `work` as the
+    /// error if its key belongs to an event with different content.
+    pub(super) async fn claim_and_send(
+        self: &Arc<Self>,
+        mut work: PendingEvent,
+        place: &LeaderGuard,
+    ) -> Result<(), PendingEvent> {
+        let (store, queue) = (self.backend.store(), self.backend.queue());
+        let lease = match self.own(store, queue, &mut work, place).await {
+            Ok(lease) => lease,
+            Err(StepResult::OtherEvent) => return Err(work),
+            Err(StepResult::Ended(outcome)) => {
+                place.publish(outcome);
+                return Ok(());
+            }
+            Err(StepResult::Goes) => return Ok(()),
+        };
+        failpoint::here(failpoint::AFTER_CLAIM);
+        match self.enqueue(queue, &work, &lease).await {
+            Ok(grant) => {
+                failpoint::here(failpoint::AFTER_SEND);
+                let outcome = Outcome::Accepted(work.response.clone());
+                self.watch_ids(&work, &outcome);
+                place.publish(outcome);
+                failpoint::here(failpoint::BEFORE_SETTLE);
+                let claim = self.accepted_claim(&work, &grant, lease.token);
+                let source = Arc::clone(&work.source);
+                // An event that was sent without a claim is settled under two keys: the key for its id, and the
+                // id-and-content key that it was sent under.
+                let distinct =
+                    (work.key.claim_key() != lease.key).then(|| work.key.claim_key().to_owned());
+                // Release the body and its share of the memory budget now, because settling may take as long as a store
+                // outage.
+                drop(work);
+                let distinct = distinct.map(|key| Settlement {
+                    key,
+                    claim: claim.clone(),
+                });
+                let key = lease.key;
+                for settlement in std::iter::once(Settlement { key, claim }).chain(distinct) {
+                    self.settle(store, &source, settlement).await;
+                }
+                failpoint::here(failpoint::AFTER_SETTLE);
+            }
+            Err(SendFailure { outcome, definite }) => {
+                failpoint::here(failpoint::BEFORE_RELEASE);
+                self.release(store, lease, definite).await;
+                place.publish(outcome);
+            }
+        }
+        Ok(())
+    }
+
+    /// Obtains a lease, which permits sending the event, or returns the result that ends this step.
+    async fn own(
+        &self,
+        store: &B::Store,
+        queue: &B::Queue,
+        work: &mut PendingEvent,
+        place: &LeaderGuard,
+    ) -> Result<Lease, StepResult> {
+        let forwards = work.source.policy.claim_outage == ClaimOutage::Forward;
+        self.settle_first(store, work).await?;
+        if forwards && self.store_breaker.should_skip(self.clock.monotonic()) {
+            let error = StoreError::Refused(
+                "the call was skipped because the store failed less than a second ago".into(),
+            );
+            self.upload(work).await.map_err(StepResult::Ended)?;
+            return Ok(self.forward(
+                queue.name_for(work.source.tenant.as_str()),
+                work,
+                &error,
+                None,
+            ));
+        }
+        let look = || store.look(work.key.claim_key());
+        match self.admit(look, work).await {
+            StepResult::Goes => {}
+            ended => return Err(ended),
+        }
+        self.upload(work).await.map_err(StepResult::Ended)?;
+        failpoint::here(failpoint::BEFORE_CLAIM);
+        match self
+            .claim(
+                store,
+                queue.name_for(work.source.tenant.as_str()),
+                work,
+                place,
+            )
+            .await
+        {
+            Ok(lease) => Ok(lease),
+            Err(ClaimFailure::Ended(flow)) => Err(flow),
+            Err(ClaimFailure::Outage(error, known)) if forwards => {
+                self.store_breaker.trip(self.clock.monotonic());
+                Ok(self.forward(
+                    queue.name_for(work.source.tenant.as_str()),
+                    work,
+                    &error,
+                    known.as_deref(),
+                ))
+            }
+            Err(ClaimFailure::Outage(error, _)) => {
+                Err(StepResult::Ended(self.outages.store_failed(&error)))
+            }
+        }
+    }
+
+    /// Returns a lease for sending without a claim, for a source that prefers this to waiting for the claim store.
+    /// Without the store there is no way to check whether another event has the same id, so the content becomes part of
+    /// the key.
+    fn forward(
+        &self,
+        queue: &str,
+        work: &mut PendingEvent,
+        error: &StoreError,
+        known: Option<&Claim>,
+    ) -> Lease {
+        self.telemetry.unclaimed(&work.source.metrics);
+        self.outages.sent_unclaimed(error);
+        let key = work.key.claim_key().to_owned();
+        if work.source.policy.same_id != SameIdPolicy::Alone && !work.by_content {
+            work.make_distinct();
+        }
+        let mut lease = self.unclaimed(queue, work);
+        lease.key = key;
+        lease.grant.generation = known.map_or(0, |known| known.generation.saturating_add(1));
+        lease
+    }
+
+    /// Returns a lease that is not backed by a claim record.
+    fn unclaimed(&self, queue: &str, work: &PendingEvent) -> Lease {
+        let mut grant = work.first_grant(queue, self.clock.wall_ms());
+        grant.taken_over = true;
+        Lease {
+            key: work.key.claim_key().to_owned(),
+            token: ClaimToken::new(),
+            grant,
+            span: Deadline::start(&self.clock, work.source.policy.lease),
+            is_claimed: false,
+        }
+    }
+
+    /// Sends an event from a source that treats every delivery as a new event. Such an event is neither claimed nor
+    /// settled.
+    pub(super) async fn send_single(&self, work: &PendingEvent, place: &LeaderGuard) {
+        if let Some(rejection) = self.admit_new(&work.source) {
+            return place.publish(rejection);
+        }
+        if let Err(outcome) = self.upload(work).await {
+            return place.publish(outcome);
+        }
+        let queue = self.backend.queue();
+        let lease = self.unclaimed(queue.name_for(work.source.tenant.as_str()), work);
+        let sent = self.enqueue(queue, work, &lease).await;
+        place.publish(match sent {
+            Ok(_) => Outcome::Accepted(work.response.clone()),
+            Err(unsent) => unsent.outcome,
+        });
+    }
+
+    /// Claims the event, retrying until this delivery becomes the owner or has a reason to stop.
+    async fn claim(
+        &self,
+        store: &B::Store,
+        queue: &str,
+        work: &PendingEvent,
+        place: &LeaderGuard,
+    ) -> Result<Lease, ClaimFailure> {
+        let started = Instant::now();
+        let gives_up = work.waits_until(work.source.policy.claim_outage == ClaimOutage::Forward);
+        let mut request = work.claim_request(queue);
+        let mut pause = Backoff::new(self.timing.backoff);
+        // The previously accepted claim, if this delivery asked the store to reopen it for a redelivery.
+        let mut reopened: Option<Box<Claim>> = None;
+        loop {
+            // The lease is measured from before the claim request is sent, and restarts with each retry of the request.
+            let span = Deadline::start(&self.clock, request.lease);
+            let claimed = timeout(self.timing.claim_timeout, store.claim(&request)).await;
+            let claimed = claimed.unwrap_or_else(|_| {
+                Err(StoreError::Ambiguous(
+                    "timed out waiting for a response".into(),
+                ))
+            });
+            if claimed.is_ok() {
+                self.store_breaker.record_success();
+                self.outages.store_succeeded();
+            }
+            match claimed {
+                Ok(ClaimResult::Owner(mut grant)) => {
+                    place.works();
+                    self.telemetry
+                        .step(&work.source.metrics, Step::Claim, started.elapsed());
+                    if self.is_forgotten(&grant) {
+                        queue.clone_into(&mut grant.queue);
+                    }
+                    let (key, token) = (request.key, request.token);
+                    return Ok(Lease {
+                        key,
+                        token,
+                        grant,
+                        span,
+                        is_claimed: true,
+                    });
+                }
+                Ok(ClaimResult::OtherEvent) => {
+                    return Err(ClaimFailure::Ended(StepResult::OtherEvent));
+                }
+                Ok(ClaimResult::Duplicate(claim)) => {
+                    let (claim, is_done) = self.reopen(store, queue, work, claim).await?;
+                    reopened.get_or_insert(claim);
+                    // If it is unknown whether the record was reopened, the next claim attempt will find out.
+                    if !is_done && pause.before(work.deadline).await.is_err() {
+                        return Err(ClaimFailure::Ended(StepResult::Ended(Outcome::InFlight)));
+                    }
+                }
+                Ok(ClaimResult::InFlight { owner, .. }) => {
+                    place.waits();
+                    let takes_over = self.takes_over(work);
+                    match pause.before(work.waits_until(takes_over)).await {
+                        Ok(()) => {}
+                        Err(DeadlineExceeded) if takes_over => request.take_over = Some(owner),
+                        Err(DeadlineExceeded) => {
+                            return Err(ClaimFailure::Ended(StepResult::Ended(Outcome::InFlight)));
+                        }
+                    }
+                }
+                Err(error @ StoreError::Refused(_)) => {
+                    return Err(ClaimFailure::Outage(error, reopened));
+                }
+                // The store is busy, or may have applied the request. The retry uses the same token, so it will
+                // recognize its own write.
+                Err(error) => {
+                    if pause.before(gives_up).await.is_err() {
+                        return Err(ClaimFailure::Outage(error, reopened));
+                    }
+                }
+            }
+        }
+    }
+
+    /// Reopens an accepted claim for a new generation if the delivery is a redelivery. Otherwise ends the step, because
+    /// the delivery is a duplicate or a different event. The returned flag is false if the store did not confirm the
+    /// result.
+    async fn reopen(
+        &self,
+        store: &B::Store,
+        queue: &str,
+        work: &PendingEvent,
+        claim: Box<Claim>,
+    ) -> Result<(Box<Claim>, bool), ClaimFailure> {
+        match self.known(work, &claim) {
+            Recurrence::Copy => {
+                return Err(ClaimFailure::Ended(StepResult::Ended(
+                    self.duplicate(work, *claim),
+                )));
+            }
+            Recurrence::OtherEvent => return Err(ClaimFailure::Ended(StepResult::OtherEvent)),
+            Recurrence::Redelivery => {}
+        }
+        if Instant::now() >= work.deadline {
+            return Err(ClaimFailure::Ended(StepResult::Ended(Outcome::InFlight)));
+        }
+        let asked = ReopenRequest {
+            generation: claim.generation,
+            queue: Some(queue.to_owned()),
+        };
+        let forgotten = timeout(
+            self.timing.claim_timeout,
+            store.forget(work.key.claim_key(), &asked),
+        )
+        .await;
+        let is_done = matches!(forgotten, Ok(Ok(_)));
+        match forgotten {
+            Ok(Ok(true)) => self.tell_redelivered(work),
+            Ok(Err(error @ StoreError::Refused(_))) => {
+                return Err(ClaimFailure::Outage(error, Some(claim)));
+            }
+            Ok(Ok(false) | Err(_)) | Err(_) => {}
+        }
+        Ok((claim, is_done))
+    }
+
+    /// Returns whether the deduplication window has passed since the first claim, so that the recorded queue can no
+    /// longer be relied on to recognize a duplicate.
+    fn is_forgotten(&self, grant: &Grant) -> bool {
+        self.clock.wall_ms() >= grant.first_at.saturating_add(millis(self.timing.window))
+    }
+
+    /// Returns whether a delivery may take over a claim whose lease has not expired. This is not allowed while the
+    /// queue is unhealthy, because the owner may just be waiting for the queue and a second sender would not help.
+    fn takes_over(&self, work: &PendingEvent) -> bool {
+        work.source.policy.in_flight == InFlightPolicy::TakeOver
+            && self.queue_answers.load(Ordering::Relaxed)
+    }
+
+    /// Sends the message until the queue confirms it, using the same ids for every attempt, and returns the parameters
+    /// that were used. An ambiguous attempt is retried until the lease expires, even after the provider has received a
+    /// 503.
+    async fn enqueue(
+        &self,
+        queue: &B::Queue,
+        work: &PendingEvent,
+        lease: &Lease,
+    ) -> Result<Grant, SendFailure> {
+        let started = Instant::now();
+        let (mut definite, mut moved) = (true, false);
+        let mut grant = lease.grant.clone();
+        let mut pause = Backoff::new(self.timing.backoff);
+        loop {
+            // Rebuild the message for each attempt. The deduplication window for an earlier owner's copy may have
+            // passed in the meantime, which changes the `possible-duplicate` flag.
+            let late = !lease.is_claimed || moved || self.is_late(&grant, lease.span.left());
+            let message = self.message(work, &grant, late);
+            let message = message.map_err(|outcome| SendFailure { outcome, definite })?;
+            failpoint::here(failpoint::BEFORE_SEND);
+            let Err(error) = self.send(queue, &grant.queue, &message, lease).await else {
+                self.telemetry
+                    .step(&work.source.metrics, Step::Enqueue, started.elapsed());
+                self.outages.queue_succeeded();
+                self.record_queued(work, message);
+                return Ok(grant);
+            };
+            self.outages.queue_failed(&error);
+            definite &= error.is_definite();
+            let ends = match error {
+                // The recorded queue is gone, so use the current one. It is unknown whether an earlier owner's message
+                // reached the old queue.
+                QueueError::Gone(_) if !moved => {
+                    moved = true;
+                    queue
+                        .name_for(work.source.tenant.as_str())
+                        .clone_into(&mut grant.queue);
+                    continue;
+                }
+                // Once an attempt may have enqueued the message, ignore the response deadline and retry until the lease
+                // expires.
+                QueueError::Busy(_) => definite && Instant::now() >= work.deadline,
+                error => error.is_definite(),
+            };
+            if ends {
+                let outcome = Outcome::Unavailable;
+                return Err(SendFailure { outcome, definite });
+            }
+            pause.wait().await;
+        }
+    }
+
+    /// Makes one send attempt, unless the lease has expired. This check ends the retry loop regardless of how the queue
+    /// behaves.
+    async fn send(
+        &self,
+        queue: &B::Queue,
+        recorded: &str,
+        message: &Message,
+        lease: &Lease,
+    ) -> Result<SendResult, QueueError> {
+        if !lease.span.is_running() {
+            return Err(QueueError::LeaseEnded);
+        }
+        let started = Instant::now();
+        let sent = timeout(
+            self.timing.enqueue_timeout,
+            queue.send_recorded(recorded, message, &lease.span),
+        )
+        .await
+        .unwrap_or_else(|_| {
+            Err(QueueError::Ambiguous(
+                "timed out waiting for a response".into(),
+            ))
+        });
+        // A queue that rejects a single message is still responsive, so the owners of other events are not stuck
+        // waiting for it.
+        let answers = match &sent {
+            Ok(_) | Err(QueueError::Refused(_)) => Some(true),
+            Err(QueueError::Busy(_) | QueueError::Ambiguous(_)) => Some(false),
+            Err(QueueError::LeaseEnded | QueueError::Gone(_)) => None,
+        };
+        if let Some(answers) = answers {
+            self.queue_answers.store(answers, Ordering::Relaxed);
+            let is_throttled = matches!(sent, Err(QueueError::Busy(_)));
+            self.pressure.sent(started.elapsed(), is_throttled);
+        }
+        sent
+    }
+
+    /// Releases a claim after a failed send. The record is deleted only if no owner can have enqueued the message.
+    async fn release(&self, store: &B::Store, lease: Lease, definite: bool) {
+        let untouched = definite && !lease.grant.taken_over;
+        let how = if untouched {
+            Release::Delete
+        } else {
+            Release::EndLease
+        };
+        let released = store.release(&lease.key, lease.token, how);
+        // Errors are ignored, because an unreleased lease expires by itself.
+        let _ = timeout(self.timing.claim_timeout, released).await;
+    }
+}
+
+impl PendingEvent {
+    /// Builds the delivery's claim request with a new token.
+    fn claim_request(&self, queue: &str) -> ClaimRequest {
+        let policy = &self.source.policy;
+        ClaimRequest {
+            key: self.key.claim_key().to_owned(),
+            token: ClaimToken::new(),
+            lease: policy.lease,
+            group: self.group.clone(),
+            queue: queue.to_owned(),
+            content: self.content.clone(),
+            any_content: policy.same_id == SameIdPolicy::Alone,
+            ttl: self.ttl,
+            take_over: None,
+        }
+    }
+
+    /// Returns the time until which the delivery waits for another owner. A delivery that will take over stops waiting
+    /// early, to leave time for sending and responding.
+    fn waits_until(&self, takes_over: bool) -> Instant {
+        let for_sending = self.source.policy.answer_deadline / 2;
+        if takes_over {
+            self.deadline - for_sending
+        } else {
+            self.deadline
+        }
+    }
+}

@@ -1,0 +1,265 @@
+//! Redacts a rejected request, keeping enough to recognize it but no credentials.
+//!
+//! A rejected request may carry a valid secret in an unexpected place. A header value is therefore redacted if its name
+//! or format suggests a credential, or if it contains one of the source's secrets. The query string is always
+//! redacted.
+
+use std::sync::OnceLock;
+
+use data_encoding::HEXLOWER;
+use hookgate_backend::delivery::url::Url;
+use hookgate_backend::delivery::{Delivery, redact};
+use hookgate_plugin_host::crypto;
+use http::request::Parts;
+use http::{HeaderMap, HeaderName, HeaderValue, Method};
+use serde::{Serialize, Serializer};
+
+use crate::tenants::{ReadySource, Source};
+
+/// The marker that replaces a redacted value or the end of a truncated value.
+const LEFT_OUT: &str = "…";
+/// The maximum number of stored headers, and their maximum total size in bytes.
+const MAX_HEADERS: usize = 50;
+const MAX_BYTES: usize = 4 << 10;
+/// The maximum stored length of a method or header name, and of a header value, in bytes.
+const MAX_NAME: usize = 64;
+const MAX_VALUE: usize = 256;
+
+/// The bytes that separate the fields of a header value, and the words within a field.
+const FIELD_ENDS: &[u8] = b"\"',;&()";
+const WORD_ENDS: &[u8] = b" \t=:/";
+
+/// Authentication schemes and parameter names that precede a credential. A longer word that ends in one of them, such as
+/// `ApiKey` or `access_token`, also counts.
+const LABELS: [&str; 16] = [
+    "auth",
+    "basic",
+    "bearer",
+    "credential",
+    "digest",
+    "hmac",
+    "jwt",
+    "key",
+    "negotiate",
+    "ntlm",
+    "pass",
+    "password",
+    "secret",
+    "signature",
+    "ssws",
+    "token",
+];
+
+/// Standard HTTP and proxy headers that contain no credentials.
+const PLAIN: [&str; 19] = [
+    "accept",
+    "accept-encoding",
+    "connection",
+    "content-encoding",
+    "content-length",
+    "content-type",
+    "date",
+    "expect",
+    "forwarded",
+    "host",
+    "traceparent",
+    "transfer-encoding",
+    "user-agent",
+    "via",
+    "x-amzn-trace-id",
+    "x-forwarded-for",
+    "x-forwarded-host",
+    "x-forwarded-port",
+    "x-forwarded-proto",
+];
+
+/// A rejected request without its credentials and body.
+#[derive(Debug, Serialize)]
+pub struct RedactedRequest {
+    method: String,
+    /// The request path. A query string is replaced with `?…`.
+    path: String,
+    headers: Vec<(String, String)>,
+    headers_left_out: usize,
+    /// The size of the body. If the body was not fully read, this is the length that the sender declared, if any.
+    body_bytes: Option<u64>,
+    #[serde(serialize_with = "hex")]
+    body_sha256: OnceLock<[u8; 32]>,
+}
+
+fn hex<S: Serializer>(digest: &OnceLock<[u8; 32]>, to: S) -> Result<S::Ok, S::Error> {
+    digest.get().map(|it| HEXLOWER.encode(it)).serialize(to)
+}
+
+impl RedactedRequest {
+    /// Redacts a request whose body was fully read. [`Self::hash`] adds the body's digest later.
+    pub(super) fn read(delivery: &Delivery, source: &Source) -> Self {
+        let size = Some(delivery.body.len() as u64);
+        let (method, headers) = (&delivery.method, &delivery.headers);
+        Self::of(method, &delivery.target, headers, size, Some(source))
+    }
+
+    /// Redacts a request whose body was not fully read. `announced` is the body length that the sender declared.
+    pub fn unread(head: &Parts, announced: Option<u64>, source: Option<&Source>) -> Self {
+        let target = head.uri.path_and_query().map_or("", |it| it.as_str());
+        Self::of(&head.method, target, &head.headers, announced, source)
+    }
+
+    fn of(
+        method: &Method,
+        target: &str,
+        all: &HeaderMap,
+        body_bytes: Option<u64>,
+        source: Option<&Source>,
+    ) -> Self {
+        let ready = source.and_then(|source| source.state.as_ref().ok());
+        let mut bytes = 0;
+        let headers: Vec<_> = all
+            .iter()
+            .take(MAX_HEADERS)
+            .map(|(name, value)| (cut(name.as_str(), MAX_NAME), shown(name, value, ready)))
+            .take_while(|(name, value)| {
+                bytes += name.len() + value.len();
+                bytes <= MAX_BYTES
+            })
+            .collect();
+        Self {
+            method: cut(method.as_str(), MAX_NAME),
+            path: Url::of(target).shown(),
+            headers_left_out: all.len() - headers.len(),
+            headers,
+            body_bytes,
+            body_sha256: OnceLock::new(),
+        }
+    }
+
+    pub(super) fn hash(&self, body: &[u8]) {
+        self.body_sha256.get_or_init(|| crypto::sha256(body));
+    }
+}
+
+/// Returns a header value that is safe to store. Without a working source it is unknown which headers carry
+/// credentials, so only the headers in `PLAIN` keep their values.
+fn shown(name: &HeaderName, value: &HeaderValue, ready: Option<&ReadySource>) -> String {
+    let is_plain = PLAIN.contains(&name.as_str());
+    let value = value.as_bytes();
+    let is_withheld = match ready {
+        Some(ready) if ready.signature_headers.contains(name) => true,
+        Some(ready) if holds_secret(value, |text| ready.setup.keys.has_secret(text)) => true,
+        _ if is_plain => false,
+        Some(_) => is_credential(name, value),
+        None => true,
+    };
+    if is_withheld {
+        return LEFT_OUT.into();
+    }
+    let text = String::from_utf8_lossy(&value[..value.len().min(MAX_VALUE + 1)]);
+    // Proxies copy the URL into headers, so redact URLs in header values too.
+    match text.contains("://") || text.contains('?') {
+        true => Url::of(&text).shown(),
+        false => cut(&text, MAX_VALUE),
+    }
+}
+
+/// Returns whether a header value contains one of the source's secrets: alone, as a word, or at the end of a field, as
+/// in `Token SECRET` or `a=1; key="SECRET"`. The number of comparisons is linear in the length of the value.
+fn holds_secret(value: &[u8], is_secret: impl Fn(&[u8]) -> bool) -> bool {
+    let ends_with_secret = |field: &[u8]| {
+        let field = field.trim_ascii();
+        let mut bytes = field.iter().enumerate();
+        is_secret(field)
+            || bytes.any(|(at, byte)| WORD_ENDS.contains(byte) && is_secret(&field[at + 1..]))
+    };
+    let mut fields = value.split(|byte| FIELD_ENDS.contains(byte));
+    let mut words = value.split(|byte| FIELD_ENDS.contains(byte) || WORD_ENDS.contains(byte));
+    ends_with_secret(value) || fields.any(ends_with_secret) || words.any(&is_secret)
+}
+
+/// Returns whether a value labels a part of itself as a credential, as in `Token …` or `user=a; password=…`. The
+/// credential may be an outdated one, or belong to another source.
+fn has_credential_label(value: &[u8]) -> bool {
+    value.split(|byte| FIELD_ENDS.contains(byte)).any(|field| {
+        let field = field.trim_ascii();
+        let end = field.iter().position(|byte| b" \t=:".contains(byte));
+        end.is_some_and(|end| {
+            let word = &field[..end];
+            LABELS.iter().any(|label| {
+                let start = word.len().saturating_sub(label.len());
+                word[start..].eq_ignore_ascii_case(label.as_bytes())
+            })
+        })
+    })
+}
+
+/// Returns whether a header's name or the format of its value suggests a credential.
+fn is_credential(name: &HeaderName, value: &[u8]) -> bool {
+    // Ids look as random as keys, but are kept because operators need them to search the provider's logs.
+    let is_id = ["-id", "-delivery", "-uuid"].map(|end| name.as_str().ends_with(end));
+    redact::is_withheld(name)
+        || redact::may_prove(name)
+        || has_credential_label(value)
+        || (!is_id.contains(&true) && is_opaque(value))
+}
+
+/// Returns whether a value contains a long word with both letters and digits, as keys, MACs and tokens do.
+fn is_opaque(value: &[u8]) -> bool {
+    const LONG: usize = 16;
+    let mut words = value.split(|byte| !byte.is_ascii_alphanumeric() && !b"+/_-".contains(byte));
+    words.any(|word| {
+        word.len() >= LONG
+            && word.iter().any(u8::is_ascii_digit)
+            && word.iter().any(u8::is_ascii_alphabetic)
+    })
+}
+
+/// Truncates `text` to at most `bytes` bytes, and appends `…` if anything was removed.
+pub(super) fn cut(text: &str, bytes: usize) -> String {
+    match text.len() > bytes {
+        true => [&text[..text.floor_char_boundary(bytes)], LEFT_OUT].concat(),
+        false => text.to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_labelled_credential_is_recognized_without_knowing_it() {
+        for (value, expected) in [
+            ("Token hush", true),
+            ("bearer\thush", true),
+            ("ApiKey hush", true),
+            ("Token token=\"hush\"", true),
+            ("user=a; password=hush", true),
+            ("a=1&access_token=hush", true),
+            ("token", false),
+            ("token.created", false),
+            ("Push Hook", false),
+            ("", false),
+        ] {
+            assert_eq!(has_credential_label(value.as_bytes()), expected, "{value}");
+        }
+    }
+
+    #[test]
+    fn a_secret_is_found_anywhere_in_a_value() {
+        let holds = |value: &str, secret: &str| {
+            holds_secret(value.as_bytes(), |text| text == secret.as_bytes())
+        };
+        for secret in ["hush", "two words", "aGk/a=="] {
+            for form in [
+                "{}",
+                "Mine  {}",
+                "v1 mine={}",
+                "a=\"{}\", b=1",
+                "App/1 ({})",
+            ] {
+                let value = form.replace("{}", secret);
+                assert!(holds(&value, secret), "{value}");
+            }
+        }
+        assert!(holds("before hush after", "hush"));
+        assert!(!holds("Provider/1.0", "hush"));
+    }
+}

@@ -1,0 +1,439 @@
+//! The index of the spill: the events that have been accepted, but wait in the payload store until they can be queued.
+//!
+//! The store is the source of truth. The index has this gateway's writes at once, and those of others after the next listing.
+//! It does no I/O.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use hookgate_backend::delivery::Name;
+use hookgate_payloads::{ListedObject, SPILL};
+use hookgate_plugin_host::crypto::sha256;
+use hookgate_telemetry::Telemetry;
+use serde::{Deserialize, Serialize};
+use tokio::sync::Notify;
+use uuid::Uuid;
+
+/// The ending of an object that cannot be read and has been set aside.
+pub const DAMAGED: &str = ".damaged";
+
+/// The minimum size with which an event counts against `max_spill`, which therefore also bounds the index.
+const MIN_CHARGE: u64 = 4 << 10;
+
+/// The age of a source's oldest event, in milliseconds, below which its drain has caught up.
+const CAUGHT_UP: u64 = 1000;
+
+/// The time in milliseconds after which a listed object is added even if its time of receipt is still in the future, as it is
+/// after the clock was set back.
+const MAX_DEFERRAL: u64 = 30_000;
+
+/// The names of a tenant and its source.
+pub type SourceNames = (Name, Name);
+
+/// A spilled event.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct SpillEntry {
+    /// The delivery's id. Ids sort by the time of receipt.
+    pub delivery: Uuid,
+    /// A digest of the message group.
+    pub group: u64,
+    /// The size of the object in bytes.
+    pub size: u64,
+}
+
+/// Returns the value of [`SpillEntry::group`].
+pub fn group_digest(group: &str) -> u64 {
+    u64::from_be_bytes(
+        sha256(group.as_bytes())
+            .first_chunk()
+            .copied()
+            .unwrap_or_default(),
+    )
+}
+
+impl SpillEntry {
+    /// Returns the object's key.
+    pub fn key(&self, (tenant, source): &SourceNames) -> String {
+        format!(
+            "{SPILL}{tenant}/{source}/{}.{:016x}",
+            self.delivery, self.group
+        )
+    }
+
+    fn parse(object: &ListedObject) -> Option<(SourceNames, Self)> {
+        let mut parts = object.key.strip_prefix(SPILL)?.split(['/', '.']);
+        let names = (Name::new(parts.next()?)?, Name::new(parts.next()?)?);
+        let entry = Self {
+            delivery: parts.next()?.parse().ok()?,
+            group: u64::from_str_radix(parts.next()?, 16).ok()?,
+            size: object.size,
+        };
+        (entry.key(&names) == object.key).then_some((names, entry))
+    }
+
+    /// Returns the time of receipt in milliseconds since the Unix epoch, which is the first 48 bits of a version 7 UUID.
+    fn received_at(&self) -> u64 {
+        self.delivery.as_u64_pair().0 >> 16
+    }
+
+    fn charge(&self) -> u64 {
+        self.size.max(MIN_CHARGE)
+    }
+}
+
+/// The totals of the spill, as far as this gateway knows them.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SpillStatus {
+    /// The number of events.
+    pub events: u64,
+    /// Their size, as it counts against `max_spill`.
+    pub bytes: u64,
+    /// The age of the oldest.
+    pub oldest_seconds: u64,
+    /// The number of objects that have been set aside.
+    pub damaged: u64,
+}
+
+impl SpillStatus {
+    /// Updates the gauges.
+    pub fn export(self, telemetry: &Telemetry) {
+        let metrics = &telemetry.payloads;
+        metrics.events.set(self.events.cast_signed());
+        metrics.bytes.set(self.bytes.cast_signed());
+        metrics
+            .oldest_seconds
+            .set(self.oldest_seconds.cast_signed());
+        metrics.damaged.set(self.damaged.cast_signed());
+    }
+}
+
+#[derive(Default)]
+struct SourceSpill {
+    /// Each entry, and whether this gateway's later events must stay behind it.
+    entries: BTreeMap<Uuid, (SpillEntry, bool)>,
+    /// The number of such entries in each group.
+    own_groups: HashMap<u64, usize>,
+    /// Whether the latest attempts to queue its events succeeded.
+    is_draining: bool,
+}
+
+impl SourceSpill {
+    fn age(&self, now: u64) -> u64 {
+        self.entries
+            .values()
+            .next()
+            .map_or(0, |(oldest, _)| now.saturating_sub(oldest.received_at()))
+    }
+}
+
+#[derive(Default)]
+struct IndexState {
+    /// A source stays until its task has found it empty, so that it never has two tasks.
+    sources: HashMap<SourceNames, SourceSpill>,
+    /// The sources that have no task yet.
+    new_sources: Vec<SourceNames>,
+    /// The bytes of each tenant, including those that are being written.
+    used: HashMap<Name, u64>,
+    /// The newest delivery that a listing has left out, and the time limit of that listing.
+    deferred: Option<(Uuid, u64)>,
+    damaged: u64,
+}
+
+impl IndexState {
+    fn release(&mut self, tenant: &Name, entry: SpillEntry) {
+        if let Some(left @ 1..) = self.used.remove(tenant).map(|used| used - entry.charge()) {
+            self.used.insert(tenant.clone(), left);
+        }
+    }
+}
+
+/// The spilled events that this gateway knows of.
+#[derive(Default)]
+pub struct SpillIndex {
+    state: Mutex<IndexState>,
+    /// The number of this gateway's own entries. While there are none, a delivery takes no lock.
+    own: AtomicUsize,
+    added: Notify,
+}
+
+impl SpillIndex {
+    fn state(&self) -> MutexGuard<'_, IndexState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns whether a new event must go behind the events that this gateway has spilled for its source.
+    ///
+    /// Under steady load some event is always in the spill, which would therefore never end. Once the drain has caught up,
+    /// an event waits only behind those of its own group.
+    pub fn blocks(&self, (tenant, source): (&Name, &Name), group: &str, now: u64) -> bool {
+        self.own.load(SeqCst) > 0
+            && self
+                .state()
+                .sources
+                .get(&(tenant.clone(), source.clone()))
+                .is_some_and(|spill| {
+                    !spill.own_groups.is_empty()
+                        && (!spill.is_draining
+                            || spill.age(now) >= CAUGHT_UP
+                            || spill.own_groups.contains_key(&group_digest(group)))
+                })
+    }
+
+    /// Returns whether the spill has an event of this group that later ones must stay behind.
+    pub fn has_group(&self, (tenant, source): (&Name, &Name), group: &str) -> bool {
+        let state = self.state();
+        let spill = state.sources.get(&(tenant.clone(), source.clone()));
+        spill.is_some_and(|spill| spill.own_groups.contains_key(&group_digest(group)))
+    }
+
+    /// Reserves room for an entry unless its tenant would exceed `limit` bytes. [`Self::finish_write`] must follow.
+    pub fn reserve(&self, tenant: &Name, entry: SpillEntry, limit: u64) -> bool {
+        let mut state = self.state();
+        let used = state.used.get(tenant).unwrap_or(&0) + entry.charge();
+        if used <= limit {
+            state.used.insert(tenant.clone(), used);
+        }
+        used <= limit
+    }
+
+    /// Ends a reservation, and adds the entry if it `is_written`.
+    pub fn finish_write(&self, names: SourceNames, entry: SpillEntry, is_written: bool) {
+        let mut state = self.state();
+        state.release(&names.0, entry);
+        if is_written {
+            self.add(&mut state, names, entry, true);
+        }
+    }
+
+    fn add(&self, state: &mut IndexState, names: SourceNames, entry: SpillEntry, is_own: bool) {
+        let spill = state.sources.entry(names.clone()).or_insert_with(|| {
+            state.new_sources.push(names.clone());
+            self.added.notify_one();
+            SourceSpill::default()
+        });
+        let (_, was_own) = spill.entries.entry(entry.delivery).or_insert_with(|| {
+            *state.used.entry(names.0).or_default() += entry.charge();
+            (entry, false)
+        });
+        if is_own && !std::mem::replace(was_own, true) {
+            *spill.own_groups.entry(entry.group).or_default() += 1;
+            self.own.fetch_add(1, SeqCst);
+        }
+    }
+
+    /// Adds the objects of a listing that were received before the time `before`, or that have been left out for too long.
+    /// This may take long.
+    pub fn add_listed(&self, objects: &[ListedObject], before: u64, is_own: bool) {
+        let overdue = self
+            .state()
+            .deferred
+            .take_if(|(_, since)| before.abs_diff(*since) >= MAX_DEFERRAL);
+        let (mut entries, later): (Vec<_>, Vec<_>) = objects
+            .iter()
+            .filter_map(SpillEntry::parse)
+            .partition(|(_, entry)| {
+                entry.received_at() < before
+                    || overdue.is_some_and(|(newest, _)| entry.delivery <= newest)
+            });
+        if let Some(newest) = later.iter().map(|(_, entry)| entry.delivery).max() {
+            self.state().deferred.get_or_insert((newest, before));
+        }
+        // A source's task may take an entry as soon as it has been added.
+        entries.sort_unstable_by_key(|(_, entry)| entry.delivery);
+        for (names, entry) in entries {
+            self.add(&mut self.state(), names, entry, is_own);
+        }
+        self.state().damaged = objects
+            .iter()
+            .filter(|object| object.key.ends_with(DAMAGED))
+            .count() as u64;
+    }
+
+    /// Removes an entry whose object no longer exists.
+    pub fn remove(&self, names: &SourceNames, delivery: Uuid) {
+        let mut state = self.state();
+        let Some(spill) = state.sources.get_mut(names) else {
+            return;
+        };
+        let Some((entry, is_own)) = spill.entries.remove(&delivery) else {
+            return;
+        };
+        if is_own {
+            if let Some(count @ 2..) = spill.own_groups.remove(&entry.group) {
+                spill.own_groups.insert(entry.group, count - 1);
+            }
+            self.own.fetch_sub(1, SeqCst);
+        }
+        state.release(&names.0, entry);
+    }
+
+    /// Waits for sources that need a task to drain them. This method is cancel safe.
+    pub async fn new_sources(&self) -> Vec<SourceNames> {
+        self.added.notified().await;
+        std::mem::take(&mut self.state().new_sources)
+    }
+
+    /// Returns up to `limit` of a source's oldest entries. If there are none, the source's task must end.
+    ///
+    /// `stuck` has entries that keep failing. Those behind them in their groups are left out, to make room for other groups.
+    pub fn oldest(
+        &self,
+        names: &SourceNames,
+        limit: usize,
+        stuck: &[SpillEntry],
+    ) -> Vec<SpillEntry> {
+        let mut state = self.state();
+        let Some(SourceSpill { entries, .. }) = state.sources.get(names) else {
+            return Vec::new();
+        };
+        let stuck: Vec<_> = stuck
+            .iter()
+            .filter(|entry| entries.contains_key(&entry.delivery))
+            .collect();
+        let can_move = |entry: &SpillEntry| {
+            stuck
+                .iter()
+                .all(|first| first.group != entry.group || first.delivery >= entry.delivery)
+        };
+        let oldest: Vec<_> = entries
+            .values()
+            .map(|(entry, _)| *entry)
+            .filter(can_move)
+            .take(limit)
+            .collect();
+        if oldest.is_empty() {
+            state.sources.remove(names);
+        }
+        oldest
+    }
+
+    /// Records whether the latest attempts to queue a source's events succeeded.
+    pub fn set_draining(&self, names: &SourceNames, is_draining: bool) {
+        if let Some(spill) = self.state().sources.get_mut(names) {
+            spill.is_draining = is_draining;
+        }
+    }
+
+    /// Returns the totals at the time `now`.
+    pub fn status(&self, now: u64) -> SpillStatus {
+        let state = self.state();
+        SpillStatus {
+            events: state
+                .sources
+                .values()
+                .map(|spill| spill.entries.len() as u64)
+                .sum(),
+            bytes: state.used.values().sum(),
+            oldest_seconds: state
+                .sources
+                .values()
+                .map(|spill| spill.age(now))
+                .max()
+                .unwrap_or(0)
+                / 1000,
+            damaged: state.damaged,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn names(tenant: &str) -> SourceNames {
+        (Name::new(tenant).unwrap(), Name::new("s").unwrap())
+    }
+
+    fn entry(at: u64, group: &str) -> SpillEntry {
+        SpillEntry {
+            delivery: uuid::Builder::from_unix_timestamp_millis(at, &[0; 10]).into_uuid(),
+            group: group_digest(group),
+            size: 1,
+        }
+    }
+
+    fn write(index: &SpillIndex, tenant: &str, entry: SpillEntry) -> bool {
+        let has_room = index.reserve(&names(tenant).0, entry, 2 * MIN_CHARGE);
+        if has_room {
+            index.finish_write(names(tenant), entry, true);
+        }
+        has_room
+    }
+
+    #[test]
+    fn a_source_spills_until_its_drain_has_caught_up_and_a_group_until_it_is_empty() {
+        let (index, t) = (SpillIndex::default(), names("t"));
+        let blocked = |now| ["a", "b"].map(|group| index.blocks((&t.0, &t.1), group, now));
+        assert!(write(&index, "other", entry(1, "a")));
+        assert_eq!(blocked(10), [false, false]);
+        assert!(write(&index, "t", entry(10, "a")));
+        assert_eq!(blocked(10), [true, true]);
+        index.set_draining(&t, true);
+        assert_eq!(
+            [blocked(1009), blocked(1010)],
+            [[true, false], [true, true]]
+        );
+        index.remove(&t, entry(10, "a").delivery);
+        assert_eq!(blocked(1010), [false, false]);
+    }
+
+    #[test]
+    fn a_stuck_group_leaves_room_for_the_others_until_its_first_entry_is_gone() {
+        let (index, t) = (SpillIndex::default(), names("t"));
+        let all = [entry(1, "a"), entry(2, "a"), entry(3, "a"), entry(4, "b")];
+        let listed = all.map(|entry| ListedObject {
+            key: entry.key(&t),
+            size: 1,
+        });
+        index.add_listed(&listed, 9, true);
+        assert_eq!(index.oldest(&t, 2, &all[..1]), [all[0], all[3]]);
+        index.remove(&t, all[0].delivery);
+        assert_eq!(index.oldest(&t, 2, &all[..1]), all[1..3]);
+    }
+
+    #[test]
+    fn the_entries_of_other_gateways_count_once_against_the_limit_and_block_nothing() {
+        let (index, t) = (SpillIndex::default(), names("t"));
+        let keys = [20, 10, 30]
+            .map(|at| entry(at, "a").key(&t))
+            .into_iter()
+            .chain([entry(5, "a").key(&t) + DAMAGED, "spill/check".into()]);
+        let listed: Vec<_> = keys.map(|key| ListedObject { key, size: 1 }).collect();
+        for _ in 0..2 {
+            index.add_listed(&listed, 30, false);
+        }
+        assert_eq!(index.oldest(&t, 9, &[]), [entry(10, "a"), entry(20, "a")]);
+        assert_eq!(
+            index.status(2010),
+            SpillStatus {
+                events: 2,
+                bytes: 2 * MIN_CHARGE,
+                oldest_seconds: 2,
+                damaged: 1
+            }
+        );
+        assert!(write(&index, "other", entry(40, "a")) && !write(&index, "t", entry(40, "a")));
+        assert!(!index.blocks((&t.0, &t.1), "a", 2010));
+        index.remove(&t, entry(10, "a").delivery);
+        assert!(write(&index, "t", entry(40, "a")));
+    }
+
+    #[test]
+    fn the_entries_of_other_gateways_are_found_after_the_clock_was_set_back() {
+        let index = SpillIndex::default();
+        let source = names("t");
+        let all = [entry(3_600_000, "a"), entry(3_600_001, "a")];
+        let listed = all.map(|entry| ListedObject {
+            key: entry.key(&source),
+            size: 1,
+        });
+        index.add_listed(&listed[..1], 0, false);
+        index.add_listed(&listed, MAX_DEFERRAL - 1, false);
+        assert!(index.oldest(&source, 9, &[]).is_empty());
+        index.add_listed(&listed, MAX_DEFERRAL, false);
+        assert_eq!(index.oldest(&source, 9, &[]), all[..1]);
+        index.add_listed(&listed, 2 * MAX_DEFERRAL, false);
+        assert_eq!(index.oldest(&source, 9, &[]), all);
+    }
+}

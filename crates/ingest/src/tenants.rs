@@ -1,0 +1,405 @@
+//! The current snapshot of all tenants and their sources. It is read without locking and replaced as a whole.
+//!
+//! A source that cannot work, for example because its plugin or secret is missing, is also part of the snapshot. It
+//! responds with 503 and reports the reason to the operator, without affecting other sources.
+
+mod quota;
+mod rejections;
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::Duration;
+
+use hookgate_backend::delivery::signatures::KeptSignatures;
+use hookgate_backend::delivery::{EventPart, Name, Ordering};
+use hookgate_plugin_host::ordering::KeyLocator;
+use hookgate_plugin_host::{Plugin, SourceSetup};
+use hookgate_telemetry::SourceMetrics;
+use hookgate_tls::ClientCertificateRule;
+use http::HeaderName;
+pub use quota::{RateLimit, TenantLimits, TenantQuota};
+pub use rejections::RejectionRate;
+use rpds::HashTrieMapSync;
+use serde::Deserialize;
+
+use crate::sender::AddressRanges;
+
+/// All sources, indexed by tenant name and source name.
+#[derive(Default)]
+pub struct Tenants {
+    /// The tenants of the configuration file. They take precedence.
+    by_tenant: Arc<HashMap<Name, TenantSources>>,
+    /// The tenants of the management API, which change one at a time.
+    managed: HashTrieMapSync<Name, TenantSources>,
+    /// The numbers of sources that require a client certificate, in the file and in the management API.
+    with_client_certificate: (usize, usize),
+}
+
+type TenantSources = HashMap<Name, Arc<Source>>;
+
+fn count_client_certificates<'a>(sources: impl IntoIterator<Item = &'a Arc<Source>>) -> usize {
+    sources
+        .into_iter()
+        .filter(|source| {
+            source
+                .state
+                .as_ref()
+                .is_ok_and(|ready| ready.senders.certificate.is_some())
+        })
+        .count()
+}
+
+impl Tenants {
+    /// Returns only the tenants of the configuration file.
+    #[must_use]
+    pub fn of_file(&self) -> Self {
+        Self {
+            by_tenant: Arc::clone(&self.by_tenant),
+            with_client_certificate: (self.with_client_certificate.0, 0),
+            ..Self::default()
+        }
+    }
+
+    /// Returns the next snapshot, which has the tenants of the configuration file from `file`.
+    #[must_use]
+    pub fn with_file(&self, file: &Self) -> Self {
+        Self {
+            by_tenant: Arc::clone(&file.by_tenant),
+            managed: self.managed.clone(),
+            with_client_certificate: (
+                file.with_client_certificate.0,
+                self.with_client_certificate.1,
+            ),
+        }
+    }
+
+    /// Returns the next snapshot, in which a tenant of the management API has these sources.
+    #[must_use]
+    pub fn with_managed(&self, tenant: &Name, sources: &[Arc<Source>]) -> Self {
+        let by_name = sources
+            .iter()
+            .map(|source| (source.name.clone(), Arc::clone(source)));
+        Self {
+            by_tenant: Arc::clone(&self.by_tenant),
+            with_client_certificate: (
+                self.with_client_certificate.0,
+                self.with_client_certificate.1 + count_client_certificates(sources)
+                    - count_client_certificates(self.managed(tenant)),
+            ),
+            managed: match sources.is_empty() {
+                true => self.managed.remove(tenant),
+                false => self.managed.insert(tenant.clone(), by_name.collect()),
+            },
+        }
+    }
+
+    /// Returns the sources of a tenant of the management API.
+    pub fn managed(&self, tenant: &Name) -> impl Iterator<Item = &Arc<Source>> {
+        self.managed
+            .get(tenant)
+            .into_iter()
+            .flat_map(HashMap::values)
+    }
+
+    /// Returns whether the configuration file has sources of this tenant.
+    pub fn is_in_file(&self, tenant: &str) -> bool {
+        self.by_tenant.contains_key(tenant)
+    }
+
+    fn tenant(&self, name: &str) -> Option<&TenantSources> {
+        self.by_tenant.get(name).or_else(|| self.managed.get(name))
+    }
+
+    /// Returns the source at `/in/{tenant}/{source}`.
+    pub fn find(&self, tenant: &str, source: &str) -> Option<&Arc<Source>> {
+        self.tenant(tenant)?.get(source)
+    }
+
+    /// Returns whether any source requires a client certificate.
+    pub fn need_client_certificates(&self) -> bool {
+        self.with_client_certificate != (0, 0)
+    }
+
+    /// Returns the number of unavailable sources.
+    pub fn unavailable(&self) -> usize {
+        self.sources()
+            .filter(|source| source.state.is_err())
+            .count()
+    }
+
+    /// Returns the number of sources that would also accept deliveries from someone other than the intended customer of
+    /// the provider, because an option is not set.
+    pub fn forgeable(&self) -> usize {
+        let ready = self
+            .sources()
+            .filter_map(|source| source.state.as_ref().ok());
+        ready.filter(|ready| !ready.unguarded.is_empty()).count()
+    }
+
+    /// Returns each tenant that has a source, with its quota.
+    pub fn quotas(&self) -> impl Iterator<Item = (&Name, &TenantQuota)> {
+        self.by_tenant
+            .keys()
+            .chain(self.managed.keys())
+            .filter_map(|tenant| Some((tenant, &**self.quota(tenant)?)))
+    }
+
+    /// Returns the quota of a tenant that has a source.
+    pub fn quota(&self, tenant: &Name) -> Option<&Arc<TenantQuota>> {
+        Some(&self.tenant(tenant.as_str())?.values().next()?.quota)
+    }
+
+    /// Copies from the previous snapshot which sources have slow plugin calls and how much of each quota is used, so that
+    /// a configuration reload does not reset this information.
+    pub fn follow(&self, before: &Self) {
+        for (tenant, quota) in self.quotas() {
+            if let Some(before) = before.quota(tenant) {
+                quota.follow(before);
+            }
+        }
+        for source in self.sources() {
+            let (tenant, name) = source.names();
+            let known = before.find(tenant, name).map(|known| &known.state);
+            if let (Ok(ready), Some(Ok(known))) = (&source.state, known) {
+                let until = known.long_until.load(Relaxed);
+                ready.long_until.store(until, Relaxed);
+            }
+        }
+    }
+
+    /// Returns all sources in unspecified order.
+    pub fn sources(&self) -> impl Iterator<Item = &Arc<Source>> {
+        self.by_tenant
+            .values()
+            .chain(self.managed.values())
+            .flat_map(HashMap::values)
+    }
+}
+
+impl Source {
+    /// Returns the tenant name and the source name.
+    pub fn names(&self) -> (&str, &str) {
+        (self.tenant.as_str(), self.name.as_str())
+    }
+}
+
+impl<S: Into<Arc<Source>>> FromIterator<S> for Tenants {
+    fn from_iter<I: IntoIterator<Item = S>>(sources: I) -> Self {
+        let mut by_tenant = HashMap::<Name, TenantSources>::new();
+        for source in sources.into_iter().map(S::into) {
+            let of_tenant = by_tenant.entry(source.tenant.clone()).or_default();
+            of_tenant.insert(source.name.clone(), source);
+        }
+        Self {
+            with_client_certificate: (
+                count_client_certificates(by_tenant.values().flat_map(HashMap::values)),
+                0,
+            ),
+            by_tenant: Arc::new(by_tenant),
+            ..Self::default()
+        }
+    }
+}
+
+/// An endpoint at which one tenant receives webhooks from one provider.
+pub struct Source {
+    /// The tenant's name.
+    pub tenant: Name,
+    /// The source's name.
+    pub name: Name,
+    /// The plugin and settings that authenticate deliveries, or the reason why the source is unavailable.
+    pub state: Result<ReadySource, UnavailableSource>,
+    /// The rules for handling this source's deliveries.
+    pub policy: SourcePolicy,
+    /// The limits of the source's tenant.
+    pub quota: Arc<TenantQuota>,
+    /// The metrics of this source.
+    pub metrics: SourceMetrics,
+    /// For a tenant of the management API: the version of its settings, which each message carries.
+    pub tenant_version: Option<u64>,
+}
+
+/// The conditions that a sender must meet before its request's body is read.
+#[derive(Default)]
+pub struct SenderRules {
+    /// The allowed addresses, if they are restricted.
+    pub addresses: Option<AddressRanges>,
+    /// The required client certificate, if any.
+    pub certificate: Option<Arc<ClientCertificateRule>>,
+}
+
+/// The plugin and settings of a source that is able to authenticate deliveries.
+pub struct ReadySource {
+    /// The provider's plugin.
+    pub plugin: Arc<dyn Plugin>,
+    /// The source's configuration, which is passed to each plugin call.
+    pub setup: Arc<SourceSetup>,
+    /// Who may send to the source.
+    pub senders: SenderRules,
+    /// The headers that carry signatures. They are omitted from queue messages unless `kept_signatures` is set.
+    pub signature_headers: Vec<HeaderName>,
+    /// Set if messages keep the provider's signature.
+    pub kept_signatures: Option<KeptSignatures>,
+    /// The rules for distinguishing this source's events from each other.
+    pub identity: IdentityRules,
+    /// The unset options without which the source also accepts deliveries from unintended senders, as (option name,
+    /// consequence).
+    pub unguarded: Vec<(String, String)>,
+    /// The time until which this source's plugin calls are expected to be slow and are offloaded, in milliseconds on
+    /// the monotonic clock. 0 if no call has been slow.
+    pub long_until: AtomicU64,
+    /// The recent rejections by the plugin.
+    pub rejections: RejectionRate,
+    /// A digest of the secrets' values. Without it, every reload builds the source again.
+    pub secrets_digest: Option<[u8; 32]>,
+}
+
+/// The rules for distinguishing a source's events from each other, derived from the provider's manifest and the
+/// source's options.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct IdentityRules {
+    /// True if the provider sends a different id with each attempt, so that the id cannot identify the event.
+    pub id_per_attempt: bool,
+    /// The parts of an event that the signature does not cover.
+    pub unsigned: Vec<EventPart>,
+    /// JSON pointers to the body fields that change between attempts. These fields are excluded from the content
+    /// digest.
+    pub varying: Vec<String>,
+    /// The headers that are included in the content digest.
+    pub content_headers: Vec<HeaderName>,
+    /// The query parameters that contain a token or a signature. They are excluded from the content digest and from
+    /// messages.
+    pub hidden_parameters: Vec<String>,
+    /// The query string of the source's `public_url`. A request with the same parameters in a different order has the
+    /// same content.
+    pub told_query: Option<String>,
+    /// The location of an ordering key that takes precedence over the plugin's. It has no effect on deduplication.
+    pub ordering_key: Option<KeyLocator>,
+}
+
+/// The reason why a source is unavailable, for reporting to the operator.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct UnavailableSource {
+    /// A description of the problem. It never contains the value of a secret.
+    pub reason: String,
+}
+
+/// The rules for handling a source's deliveries.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SourcePolicy {
+    /// Which events stay in order in the queue.
+    pub ordering: Ordering,
+    /// The maximum age of a signed timestamp, inclusive.
+    pub max_age: Duration,
+    /// How far a signed timestamp may be ahead of the gateway's clock, inclusive.
+    pub max_future: Duration,
+    /// How to handle an event that has no id.
+    pub no_event_id: NoEventId,
+    /// How to handle a delivery that has a known id but different content.
+    pub same_id: SameIdPolicy,
+    /// How to handle a delivery that is identical to an earlier one.
+    pub repeat: RepeatPolicy,
+    /// The minimum time to live of a claim.
+    pub claim_ttl: Duration,
+    /// Whether the claim TTL is extended if the queue's retention requires it.
+    pub claim_ttl_follows_queue: bool,
+    /// The claim TTL for events that are identified by their content. Separate events with identical content count as
+    /// one event within this time.
+    pub content_ttl: Duration,
+    /// How long the owner of a claim has to enqueue the event.
+    pub lease: Duration,
+    /// The time after its arrival at which a delivery gets a response even if it has no outcome yet.
+    pub answer_deadline: Duration,
+    /// The action to take if another owner still holds the claim after a delivery has waited for it.
+    pub in_flight: InFlightPolicy,
+    /// How to handle events while the claim store is unreachable.
+    pub claim_outage: ClaimOutage,
+    /// The time after an event's acceptance from which another delivery counts as a redelivery and is sent again.
+    /// `None` disables redelivery.
+    pub redelivery_after: Option<Duration>,
+    /// The source's settings for the history.
+    pub history: SourceHistory,
+    /// The maximum size of a request body, if it differs from `server.max_body`.
+    pub max_body: Option<usize>,
+    /// Whether an event that cannot be queued now is spilled.
+    pub spills: bool,
+}
+
+/// A source's settings for the history.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct SourceHistory {
+    /// True if headers, bodies and responses are not stored.
+    pub is_metadata_only: bool,
+    /// The JSON pointers by whose values events can be found.
+    pub fields: Vec<String>,
+}
+
+/// How to handle an authenticated event while the claim store is unreachable.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum ClaimOutage {
+    /// Respond with 503, so that the provider retries.
+    #[default]
+    Reject,
+    /// Send the event without a claim, flagged as a possible duplicate, and settle it when the store has recovered.
+    Forward,
+}
+
+/// How to handle an authenticated event that cannot be queued now.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum OverloadPolicy {
+    /// Ask the provider to retry.
+    Reject,
+    /// Write the event to the payload store, and queue it later.
+    Spill,
+}
+
+/// How to handle an authenticated event that has no id.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum NoEventId {
+    /// Identify the event by the digest of its content.
+    Hash,
+    /// Reject the delivery, because the provider is expected to send an id.
+    Reject,
+}
+
+/// Whether an event is identified by its id alone, or also by its content.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
+pub enum SameIdPolicy {
+    /// The id is the event key. A later delivery with the same id and different content is another event, and is sent
+    /// under a key that is derived from both.
+    #[default]
+    #[serde(skip_deserializing)]
+    Compared,
+    /// Every event key is derived from both the id and the content.
+    #[serde(rename = "distinct")]
+    Distinct,
+    /// The id alone identifies the event. A delivery with the same id is a duplicate even if its content differs.
+    #[serde(rename = "duplicate")]
+    Alone,
+}
+
+/// How to handle a delivery that is identical to an earlier one.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum RepeatPolicy {
+    /// Treat the delivery as a duplicate.
+    #[default]
+    Duplicate,
+    /// Treat every delivery as a new event. This is for providers that send the same "something changed" notification
+    /// for each change.
+    Deliver,
+}
+
+/// The action to take if another owner still holds the claim after a delivery has waited for it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum InFlightPolicy {
+    /// Ask the provider to retry later.
+    Wait,
+    /// Take over the claim, because the provider cannot be relied on to retry.
+    TakeOver,
+}

@@ -1,0 +1,142 @@
+//! Fixtures for the unit tests of several crates: a fixed time, a fake plugin, and a source that uses the plugin.
+
+#![expect(
+    clippy::unwrap_used,
+    clippy::missing_panics_doc,
+    reason = "only tests call this module"
+)]
+
+use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use hookgate_backend::delivery::{Delivery, Event, Name, Ordering, Verdict, Verification};
+use hookgate_plugin_host::{CallResult, Manifest, Plugin, PluginFault, SourceSetup};
+use hookgate_telemetry::Telemetry;
+
+use crate::tenants::{
+    ClaimOutage, IdentityRules, InFlightPolicy, NoEventId, ReadySource, RejectionRate,
+    RepeatPolicy, SameIdPolicy, Source, SourcePolicy,
+};
+
+/// A fixed time in November 2023, in milliseconds since the Unix epoch.
+pub const NOON: u64 = 1_700_000_000_000;
+
+/// A plugin that returns a preset result and records its calls.
+pub struct FakePlugin {
+    pub manifest: Manifest,
+    answer: Mutex<Result<Verdict, PluginFault>>,
+    asked: Mutex<Vec<(Arc<Delivery>, Arc<SourceSetup>)>>,
+}
+
+impl FakePlugin {
+    /// Creates a plugin that has the given JSON manifest and returns `answer` from every call.
+    pub fn of(manifest: &str, answer: Result<Verdict, PluginFault>) -> Self {
+        Self {
+            manifest: Manifest::parse(manifest).unwrap(),
+            answer: Mutex::new(answer),
+            asked: Mutex::default(),
+        }
+    }
+
+    /// Sets the result of all later calls.
+    pub fn says(&self, answer: Result<Verdict, PluginFault>) {
+        *self.answer.lock().unwrap() = answer;
+    }
+
+    /// Clears the recorded calls.
+    pub fn forget(&self) {
+        self.asked.lock().unwrap().clear();
+    }
+
+    /// Returns the arguments of all recorded calls.
+    pub fn asked(&self) -> Vec<(Arc<Delivery>, Arc<SourceSetup>)> {
+        self.asked.lock().unwrap().clone()
+    }
+}
+
+impl Plugin for FakePlugin {
+    fn manifest(&self) -> &Manifest {
+        &self.manifest
+    }
+
+    fn handle(
+        &self,
+        delivery: &Arc<Delivery>,
+        setup: &Arc<SourceSetup>,
+    ) -> Result<CallResult, PluginFault> {
+        let asked = (Arc::clone(delivery), Arc::clone(setup));
+        self.asked.lock().unwrap().push(asked);
+        Ok(CallResult {
+            verdict: self.answer.lock().unwrap().clone()?,
+            verified: Verification {
+                holds_body: true,
+                ..Verification::default()
+            },
+            key: None,
+            confirm: None,
+            fuel: 0,
+        })
+    }
+}
+
+/// Returns an event with this id.
+pub fn event(id: &str) -> Event {
+    Event {
+        id: Some(id.into()),
+        ..Event::default()
+    }
+}
+
+/// Returns a source policy with default values for tests.
+pub fn policy() -> SourcePolicy {
+    SourcePolicy {
+        ordering: Ordering::Key,
+        max_age: Duration::from_secs(300),
+        max_future: Duration::from_secs(300),
+        no_event_id: NoEventId::Hash,
+        same_id: SameIdPolicy::Compared,
+        repeat: RepeatPolicy::Duplicate,
+        claim_ttl: Duration::from_secs(86_400),
+        content_ttl: Duration::from_secs(400),
+        lease: Duration::from_secs(4),
+        answer_deadline: Duration::from_secs(5),
+        in_flight: InFlightPolicy::Wait,
+        claim_ttl_follows_queue: false,
+        claim_outage: ClaimOutage::Reject,
+        redelivery_after: None,
+        max_body: None,
+        spills: false,
+        history: crate::tenants::SourceHistory::default(),
+    }
+}
+
+/// Returns a working source named `s` for the given tenant.
+pub fn source(
+    tenant: &str,
+    plugin: &Arc<FakePlugin>,
+    telemetry: &Telemetry,
+    (policy, identity): (SourcePolicy, IdentityRules),
+) -> Source {
+    let (tenant, name) = (Name::new(tenant).unwrap(), Name::new("s").unwrap());
+    Source {
+        quota: Arc::default(),
+        metrics: telemetry.source(&tenant, &name),
+        tenant_version: None,
+        tenant,
+        name,
+        state: Ok(ReadySource {
+            senders: crate::tenants::SenderRules::default(),
+            plugin: Arc::<FakePlugin>::clone(plugin),
+            setup: Arc::default(),
+            signature_headers: Vec::new(),
+            kept_signatures: None,
+            identity,
+            unguarded: Vec::new(),
+            long_until: AtomicU64::default(),
+            rejections: RejectionRate::default(),
+            secrets_digest: None,
+        }),
+        policy,
+    }
+}

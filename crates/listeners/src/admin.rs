@@ -1,0 +1,368 @@
+//! The admin listener. It serves health, readiness, metrics, claims, recent rejections, the queued events if the queue
+//! supports it, and the worker's commands.
+//!
+//! The listener is meant for the loopback interface or a private network. Requests for events, claims and rejections
+//! must use an IP address or a known host name, and must not come from a web page. A page that guesses the address or
+//! uses DNS rebinding can therefore neither read nor change them. If a token is configured, a request without the token
+//! learns only whether the gateway is alive and ready.
+
+pub mod backup;
+mod events;
+mod query;
+mod rejects;
+pub mod status;
+
+use std::convert::Infallible;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use backup::BackupEndpoint;
+use bytes::Bytes;
+use events::EventQuery;
+use hookgate_backend::Backend;
+use hookgate_backend::queue::Browse;
+use hookgate_backend::store::ClaimStore as _;
+use hookgate_backend::store::claims::{self, ClaimSearchReport};
+use hookgate_consumer::hosted::WorkerInstance;
+use hookgate_ingest::pipeline::Gateway;
+use hookgate_process::admin::{self, AccessDenied, AdminAccess};
+use http::request::Parts;
+use http::{Method, Request, Response, StatusCode, Uri};
+use http_body_util::Full;
+use http_body_util::combinators::UnsyncBoxBody;
+use hyper::body::{Body, Incoming};
+use percent_encoding::percent_decode_str;
+use query::Query;
+use serde_json::{Value, json};
+use tokio::time::timeout;
+use uuid::Uuid;
+
+use super::objects::ObjectServer;
+use super::{ConnectionInfo, RequestHandler, closing};
+use crate::readiness::Readiness;
+
+/// The header that a `POST` to `/claims/KEY` must have to make the gateway forget the claim.
+pub const FORGET_HEADER: &str = "hookgate-forget";
+
+/// The path below which the body of a large event is served, by the bucket and the key in its pointer.
+pub const OBJECTS_PATH: &str = "/events/objects/";
+
+/// The paths at which the gateway exposes events.
+const GATEWAY_PATHS: [&str; 3] = ["/events", "/claims/", "/rejects"];
+
+/// The paths of the worker's commands.
+const WORKER_PATHS: [&str; 2] = ["/destinations", "/parked"];
+
+/// The timeout for claim store calls made by admin requests.
+const LOOK: Duration = Duration::from_secs(5);
+
+/// The worker of this process. It is empty while the configuration has no destinations or routes.
+pub type WorkerSlot = Arc<OnceLock<WorkerInstance>>;
+
+/// The request handler of the admin listener.
+pub struct AdminHandler<B> {
+    gateway: Arc<Gateway<B>>,
+    readiness: Arc<Readiness>,
+    access: AdminAccess,
+    /// A random id that changes at every start. It lets a client that follows the queue detect that sequence numbers
+    /// may have been reset.
+    run: Uuid,
+    worker: WorkerSlot,
+    /// False in the worker role, which has no events, claims or rejections to show.
+    is_gateway: bool,
+    backups: Option<BackupEndpoint>,
+    objects: ObjectServer,
+}
+
+impl<B: Backend> AdminHandler<B> {
+    /// Creates the admin handler for a gateway.
+    pub fn new(gateway: Arc<Gateway<B>>, readiness: Arc<Readiness>, access: AdminAccess) -> Self {
+        Self {
+            objects: ObjectServer::new(gateway.payloads.clone()),
+            gateway,
+            readiness,
+            access,
+            run: Uuid::new_v4(),
+            worker: WorkerSlot::default(),
+            is_gateway: true,
+            backups: None,
+        }
+    }
+
+    /// Adds the metrics and commands of a worker. `is_gateway` says whether this process also receives deliveries.
+    #[must_use]
+    pub fn with_worker(self, worker: WorkerSlot, is_gateway: bool) -> Self {
+        Self {
+            worker,
+            is_gateway,
+            ..self
+        }
+    }
+
+    fn metrics(&self) -> Response<Full<Bytes>> {
+        self.gateway.pressure.export();
+        self.gateway
+            .spill_status()
+            .unwrap_or_default()
+            .export(&self.gateway.telemetry);
+        let mut text = self.gateway.telemetry.encode();
+        if let Some(worker) = self.worker.get() {
+            text.truncate(text.trim_end_matches("# EOF\n").len());
+            text.push_str(&match self.gateway.telemetry.shows_idle() {
+                true => worker.metrics(),
+                false => worker.metrics_without_idle(),
+            });
+        }
+        admin::metrics(text)
+    }
+
+    /// Returns whether this process is ready, and its current problems.
+    fn health(&self) -> (bool, Vec<String>) {
+        // The worker's problems never make a gateway unready, because it can still accept events.
+        let is_cut_off =
+            !self.is_gateway && !self.worker.get().is_some_and(WorkerInstance::is_ready);
+        let troubles = [
+            self.readiness.troubles(),
+            self.readiness.refresh_troubles(),
+            self.readiness.control_troubles(),
+        ];
+        let troubles = troubles.iter().flat_map(|of| &of.all).cloned();
+        let troubles = troubles.chain(self.gateway.disk_problem().map(String::from));
+        let worker_loss = || self.worker.get()?.parking_loss().map(String::from);
+        let troubles = troubles.chain(self.readiness.parking_loss().or_else(worker_loss));
+        let troubles = troubles.chain(is_cut_off.then(|| "the queue is not responding".into()));
+        (self.readiness.get() && !is_cut_off, troubles.collect())
+    }
+
+    /// Responds to `/readyz`. The response includes details only if `tells` is true, which means that the client is
+    /// authorized.
+    fn readyz(&self, tells: bool) -> Response<Full<Bytes>> {
+        let ((ready, troubles), worker) = (self.health(), self.worker.get());
+        let tenants = self.gateway.tenants.load();
+        let unavailable: Vec<_> = tenants
+            .sources()
+            .filter_map(|source| {
+                let reason = &source.state.as_ref().err()?.reason;
+                Some(json!({
+                    "tenant": source.tenant.as_str(),
+                    "source": source.name.as_str(),
+                    "reason": reason,
+                }))
+            })
+            .collect();
+        let forgeable: Vec<_> = tenants
+            .sources()
+            .filter_map(|source| Some((source, source.state.as_ref().ok()?)))
+            .flat_map(|(source, ready)| {
+                ready.unguarded.iter().map(|(option, without)| {
+                    json!({
+                        "tenant": source.tenant.as_str(),
+                        "source": source.name.as_str(),
+                        "option": option,
+                        "reason": format!("without it {without}"),
+                    })
+                })
+            })
+            .collect();
+        let status = if ready {
+            StatusCode::OK
+        } else {
+            StatusCode::SERVICE_UNAVAILABLE
+        };
+        if !tells {
+            return reply(status, &json!({ "ready": ready }));
+        }
+        reply(
+            status,
+            &json!({
+                "ready": ready,
+                "troubles": troubles,
+                "pressure": self.gateway.pressure.level().name(),
+                "queue": self.gateway.backend.browse().and_then(Browse::summary).filter(|_| self.is_gateway),
+                "unavailable_sources": unavailable,
+                "unavailable_destinations": worker.map(WorkerInstance::unavailable).unwrap_or_default(),
+                "forgeable_sources": forgeable,
+                "refused_change": self.readiness.refused().as_deref(),
+            }),
+        )
+    }
+
+    fn rejects(&self, query: Query<'_>) -> Response<Full<Bytes>> {
+        let tenants = self.gateway.tenants.load();
+        let (status, page) = rejects::list(&self.gateway.rejects, &tenants, query);
+        reply(status, &page)
+    }
+
+    /// Responds to `/claims/?event=TENANT/SOURCE/ID` with the `ce-id`s of the events that have this provider's id.
+    fn search_claims(&self, query: Query<'_>) -> Response<Full<Bytes>> {
+        let event = query.get::<String>("event");
+        let Some(event) = event.as_deref().and_then(claims::parse_event) else {
+            let error = json!({ "error": "`event` must be TENANT/SOURCE/ID" });
+            return reply(StatusCode::BAD_REQUEST, &error);
+        };
+        match self.gateway.backend.store().search(&event) {
+            Ok(ids) => reply(StatusCode::OK, &json!(ClaimSearchReport { ids })),
+            Err(error) => {
+                let error = json!({ "error": error.to_string() });
+                reply(StatusCode::SERVICE_UNAVAILABLE, &error)
+            }
+        }
+    }
+
+    fn events(&self, query: Query<'_>) -> Response<Full<Bytes>> {
+        let Some(queue) = self.gateway.backend.browse() else {
+            let why = "this kind of queue cannot be listed without receiving its messages";
+            return reply(StatusCode::NOT_IMPLEMENTED, &json!({ "error": why }));
+        };
+        match events::page(queue, &EventQuery::of(query), self.run) {
+            Ok(page) => reply(StatusCode::OK, &page),
+            Err(error) => {
+                let error = json!({ "error": error.to_string() });
+                reply(StatusCode::SERVICE_UNAVAILABLE, &error)
+            }
+        }
+    }
+}
+
+impl<B: Backend> AdminHandler<B> {
+    /// Responds with an event's claim. If `forgets` is true, forgets the claim first.
+    async fn claim(&self, key: &str, forgets: bool) -> Response<Full<Bytes>> {
+        let store = self.gateway.backend.store();
+        let looked = timeout(LOOK, claims::look(store, key, forgets)).await;
+        match looked {
+            Ok(Ok(looked)) => reply(StatusCode::OK, &json!(looked)),
+            Ok(Err(error)) => {
+                let error = json!({ "error": error.to_string() });
+                reply(StatusCode::SERVICE_UNAVAILABLE, &error)
+            }
+            Err(_) => reply(
+                StatusCode::SERVICE_UNAVAILABLE,
+                &json!({ "error": "the claim store did not respond in time" }),
+            ),
+        }
+    }
+}
+
+fn is_below(head: &Parts, paths: &[&str]) -> bool {
+    paths.iter().any(|path| head.uri.path().starts_with(path))
+}
+
+fn reply(status: StatusCode, body: &Value) -> Response<Full<Bytes>> {
+    admin::response(status, "application/json", body.to_string())
+}
+
+impl<B: Backend> RequestHandler for AdminHandler<B> {
+    type Body = UnsyncBoxBody<Bytes, Infallible>;
+
+    async fn handle(
+        self: &Arc<Self>,
+        request: Request<Incoming>,
+        _: &ConnectionInfo,
+    ) -> Response<Self::Body> {
+        let (head, body) = request.into_parts();
+        if is_below(&head, &WORKER_PATHS) {
+            let answer = self.worker_command(&head, body).await;
+            return closing(answer.map(UnsyncBoxBody::new), head.version, true);
+        }
+        let (version, is_unread) = (head.version, !body.is_end_stream());
+        let answer = if head.uri.path() == backup::PATH {
+            self.backup(&head).await
+        } else {
+            self.answer(head).await.map(UnsyncBoxBody::new)
+        };
+        // Other requests have no meaningful body, so it is never read.
+        closing(answer, version, is_unread)
+    }
+}
+
+impl<B: Backend> AdminHandler<B> {
+    fn authorize(&self, head: &Parts) -> Result<bool, AccessDenied> {
+        // Probes and scrapes may use any host name: their responses contain nothing that a web page could use.
+        if is_below(head, &GATEWAY_PATHS)
+            || is_below(head, &WORKER_PATHS)
+            || ["/status", backup::PATH].contains(&head.uri.path())
+        {
+            AdminAccess::check_origin(head)?;
+            self.access.check_host(head)?;
+        }
+        self.access.check_token(head)
+    }
+
+    async fn worker_command(&self, head: &Parts, body: Incoming) -> Response<Full<Bytes>> {
+        match (self.authorize(head), self.worker.get()) {
+            (Err(denied), _) => denied.response(),
+            (Ok(_), Some(worker)) => worker.command(head, body).await,
+            (Ok(_), None) => admin::text(
+                StatusCode::NOT_FOUND,
+                "this process runs no worker: its configuration has no destinations, or it has `--role gateway`\n",
+            ),
+        }
+    }
+
+    async fn answer(self: &Arc<Self>, head: Parts) -> Response<Full<Bytes>> {
+        let is_authorized = match self.authorize(&head) {
+            Ok(is_authorized) => is_authorized,
+            Err(denied) => return denied.response(),
+        };
+        if !self.is_gateway && is_below(&head, &GATEWAY_PATHS) {
+            return admin::text(
+                StatusCode::NOT_FOUND,
+                "this process has `--role worker`: ask a gateway\n",
+            );
+        }
+        let request = Request::from_parts(head, ());
+        if request.uri().path() == "/claims/" && request.uri().query().is_some() {
+            return self.blocking(request.uri(), Self::search_claims).await;
+        }
+        if let Some(key) = request.uri().path().strip_prefix("/claims/") {
+            let key = percent_decode_str(key).decode_utf8_lossy().into_owned();
+            // The custom header prevents cross-site requests: a browser sends it only after a successful CORS
+            // preflight.
+            let forgets =
+                request.method() == Method::POST && request.headers().contains_key(FORGET_HEADER);
+            return self.claim(&key, forgets).await;
+        }
+        if ![Method::GET, Method::HEAD].contains(request.method()) {
+            return admin::text(StatusCode::METHOD_NOT_ALLOWED, "method not allowed\n");
+        }
+        if let Some(object) = request.uri().path().strip_prefix(OBJECTS_PATH) {
+            return self.objects.get(object).await;
+        }
+        match request.uri().path() {
+            "/healthz" => admin::healthy(),
+            "/readyz" => self.readyz(is_authorized),
+            "/metrics" => self.metrics(),
+            "/status" => {
+                if let Some(worker) = self.worker.get() {
+                    worker.refresh_status().await;
+                }
+                self.blocking(request.uri(), |admin, _| {
+                    reply(StatusCode::OK, &json!(admin.status()))
+                })
+                .await
+            }
+            "/events" => self.blocking(request.uri(), Self::events).await,
+            "/rejects" => self.blocking(request.uri(), Self::rejects).await,
+            path => match path.strip_prefix("/rejects/") {
+                Some(delivery) => {
+                    let (status, found) = rejects::show(&self.gateway.rejects, delivery);
+                    reply(status, &found)
+                }
+                None => admin::not_found(),
+            },
+        }
+    }
+
+    /// Runs a query on the blocking thread pool. Queries may read from disk or produce megabytes of output, which must
+    /// not delay responses to providers.
+    async fn blocking(
+        self: &Arc<Self>,
+        uri: &Uri,
+        answer: fn(&Self, Query<'_>) -> Response<Full<Bytes>>,
+    ) -> Response<Full<Bytes>> {
+        let (admin, query) = (Arc::clone(self), uri.query().unwrap_or_default().to_owned());
+        let answered = tokio::task::spawn_blocking(move || answer(&admin, Query(&query))).await;
+        let failed = StatusCode::INTERNAL_SERVER_ERROR;
+        answered.unwrap_or_else(|_| admin::text(failed, "failed\n"))
+    }
+}

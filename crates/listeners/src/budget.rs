@@ -1,0 +1,307 @@
+//! Limits the memory that deliveries in flight may use. Memory is charged as bytes arrive, never for the length that a
+//! sender declares.
+//!
+//! There is a total limit, a limit per source and a limit per connection, so that no sender can starve the others. The
+//! number of requests in flight is limited in the same way, because a request without a body also uses resources.
+//! A request that exceeds a limit is rejected, and the sender retries.
+//!
+//! The exception is a body above `server.max_body`. Many of those would each fill a part of the budget, and all fail. After
+//! its first part has arrived, such a body therefore waits until there is room for all of it.
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
+
+use dashmap::DashMap;
+use hookgate_ingest::pressure::LocalLoad;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+use super::{ConnectionLimits, STREAM_WINDOW};
+
+/// One source may use a quarter of the budget, so that two flooded sources leave half for the others.
+const OF_SOURCE: usize = 4;
+/// One connection may use an eighth of the budget, which is half of a source's limit.
+const OF_CONNECTION: usize = 8;
+/// Large bodies may use half of the budget.
+const OF_LARGE: usize = 2;
+
+/// A counter of bytes or requests in use. An increase fails if it would exceed the given limit.
+#[derive(Debug, Default)]
+struct Usage(AtomicUsize);
+
+impl Usage {
+    fn take(&self, more: usize, most: usize) -> bool {
+        let sum = |used: usize| used.checked_add(more).filter(|sum| *sum <= most);
+        self.0
+            .try_update(Ordering::AcqRel, Ordering::Acquire, sum)
+            .is_ok()
+    }
+
+    fn give(&self, back: usize) {
+        self.0.fetch_sub(back, Ordering::AcqRel);
+    }
+}
+
+/// The bytes and requests currently charged to one connection, one source or the whole listener.
+#[derive(Debug, Default)]
+pub struct MemoryAccount {
+    bytes: Usage,
+    requests: Usage,
+    /// The room for large bodies, with one permit for each byte.
+    large: OnceLock<Arc<Semaphore>>,
+    /// One permit for each large body that may wait on this connection.
+    waiting: OnceLock<Semaphore>,
+}
+
+/// The maximum bytes and requests for one [`MemoryAccount`].
+#[derive(Debug, Clone, Copy)]
+struct BudgetLimits {
+    bytes: usize,
+    requests: usize,
+}
+
+/// The memory budget of a listener.
+pub(super) struct MemoryBudget {
+    /// The limits for the whole listener, for each source and for each connection, in that order.
+    most: [BudgetLimits; 3],
+    all: Arc<MemoryAccount>,
+    /// The accounts by `tenant/source`. Entries are never removed: there are few sources, and inserting and removing
+    /// entries would slow down every request.
+    sources: DashMap<String, Arc<MemoryAccount>>,
+    load: Arc<LocalLoad>,
+}
+
+impl MemoryBudget {
+    pub fn new(limits: &ConnectionLimits, load: Arc<LocalLoad>) -> Self {
+        // Every limit allows at least one delivery of the maximum size, however small the budget is.
+        let largest = limits.max_body.saturating_add(limits.max_header_bytes);
+        let most = [1, OF_SOURCE, OF_CONNECTION].map(|part| BudgetLimits {
+            bytes: (limits.memory_budget / part).max(largest),
+            requests: (limits.max_requests / part).max(1),
+        });
+        Self {
+            most,
+            all: Arc::default(),
+            sources: DashMap::new(),
+            load,
+        }
+    }
+
+    /// Charges a new request to the budget. `source` is the `tenant/source` name of an existing source. Returns `None`
+    /// if too many requests are in flight.
+    pub fn share(
+        self: &Arc<Self>,
+        source: &str,
+        connection: &Arc<MemoryAccount>,
+    ) -> Option<BudgetShare> {
+        let known = self.sources.get(source).map(|part| Arc::clone(&part));
+        let of_source = known
+            .unwrap_or_else(|| Arc::clone(&self.sources.entry(source.to_owned()).or_default()));
+        let mut share = BudgetShare {
+            budget: Arc::clone(self),
+            parts: [Arc::clone(&self.all), of_source, Arc::clone(connection)],
+            requests: 0,
+            bytes: 0,
+            large: None,
+        };
+        share.begin().then_some(share)
+    }
+}
+
+/// The part of the budget that one request uses. It is released on drop, when the request has been processed.
+pub(super) struct BudgetShare {
+    budget: Arc<MemoryBudget>,
+    parts: [Arc<MemoryAccount>; 3],
+    /// The number of accounts in `parts` that count this request. All three do, unless the request was rejected.
+    requests: usize,
+    bytes: usize,
+    /// The size of a large body, which is charged only to the whole listener, and its permits.
+    large: Option<(usize, [OwnedSemaphorePermit; 2])>,
+}
+
+impl BudgetShare {
+    fn begin(&mut self) -> bool {
+        for (part, most) in self.parts.iter().zip(self.budget.most) {
+            if !part.requests.take(1, most.requests) {
+                return false;
+            }
+            self.requests += 1;
+        }
+        true
+    }
+
+    /// Returns the number of bytes charged to this request.
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Returns whether half of the source's limit, or half of the whole budget, is in use.
+    pub fn is_crowded(&self) -> bool {
+        self.parts[..2]
+            .iter()
+            .zip(self.budget.most)
+            .any(|(part, most)| part.bytes.0.load(Ordering::Relaxed) > most.bytes / 2)
+    }
+
+    /// Waits for room for a large body, and adds its size to the share. The source's small deliveries keep their room.
+    /// Fails if `max_waiting` bodies of the connection are waiting already.
+    pub async fn reserve_large(&mut self, bytes: usize, max_waiting: u32) -> Option<()> {
+        let connection = Arc::clone(&self.parts[2]);
+        let waiting = connection
+            .waiting
+            .get_or_init(|| Semaphore::new(max_waiting as usize));
+        let is_first = waiting.available_permits() == max_waiting as usize;
+        let _waiting = waiting.try_acquire().ok()?;
+        // Further ones are HTTP/2 streams, each of which buffers its flow control window while it waits.
+        (is_first || (!self.is_crowded() && self.grow_to(self.bytes + STREAM_WINDOW as usize)))
+            .then_some(())?;
+        let ([all, source, _], most) = (&self.parts, self.budget.most);
+        let acquire = |account: &MemoryAccount, limit: usize| {
+            let room = account
+                .large
+                .get_or_init(|| Arc::new(Semaphore::new(limit.min(Semaphore::MAX_PERMITS))));
+            Arc::clone(room).acquire_many_owned(u32::try_from(bytes.min(limit)).unwrap_or(u32::MAX))
+        };
+        let permits = [
+            acquire(source, most[1].bytes).await.ok()?,
+            acquire(all, most[0].bytes / OF_LARGE).await.ok()?,
+        ];
+        all.bytes.take(bytes, most[0].bytes).then_some(())?;
+        self.budget.load.holds(bytes);
+        self.large = Some((bytes, permits));
+        Some(())
+    }
+
+    /// Increases the request's share to `bytes` in total. Returns `false` if that would exceed a limit.
+    pub fn grow_to(&mut self, bytes: usize) -> bool {
+        let more = bytes.saturating_sub(self.bytes);
+        for (level, part) in self.parts.iter().enumerate() {
+            if !part.bytes.take(more, self.budget.most[level].bytes) {
+                for part in &self.parts[..level] {
+                    part.bytes.give(more);
+                }
+                return false;
+            }
+        }
+        self.bytes += more;
+        self.budget.load.holds(more);
+        true
+    }
+}
+
+impl Drop for BudgetShare {
+    fn drop(&mut self) {
+        for part in &self.parts {
+            part.bytes.give(self.bytes);
+        }
+        for part in &self.parts[..self.requests] {
+            part.requests.give(1);
+        }
+        if let Some((bytes, _)) = self.large {
+            self.parts[0].bytes.give(bytes);
+            self.budget.load.frees(bytes);
+        }
+        self.budget.load.frees(self.bytes);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn budget(memory_budget: usize, max_requests: usize) -> Arc<MemoryBudget> {
+        let limits = ConnectionLimits {
+            max_body: 900,
+            max_header_bytes: 100,
+            memory_budget,
+            max_requests,
+            ..ConnectionLimits::default()
+        };
+        Arc::new(MemoryBudget::new(&limits, Arc::default()))
+    }
+
+    fn share(
+        budget: &Arc<MemoryBudget>,
+        source: &str,
+        connection: &Arc<MemoryAccount>,
+    ) -> Option<BudgetShare> {
+        budget.share(source, connection)
+    }
+
+    #[test]
+    fn large_bodies_wait_for_their_source_and_for_half_of_the_budget() {
+        use futures_util::FutureExt as _;
+        let budget = budget(40_000, 100);
+        let reserve = |source| {
+            let mut share = share(&budget, source, &Arc::default()).unwrap();
+            share.reserve_large(9000, 1).now_or_never()?.unwrap();
+            Some(share)
+        };
+        let held = ["a", "a", "b", "c"].map(reserve);
+        assert_eq!(
+            held.each_ref().map(Option::is_some),
+            [true, false, true, false]
+        );
+        assert!(share(&budget, "a", &Arc::default()).unwrap().grow_to(5000));
+        drop(held);
+        assert!(reserve("c").is_some());
+        assert_eq!(budget.load.bytes(), 0);
+    }
+
+    #[test]
+    fn the_largest_delivery_fits_into_every_part_of_the_smallest_budget() {
+        let budget = budget(900, 1);
+        let mut one = share(&budget, "a", &Arc::default()).unwrap();
+        assert!(one.grow_to(1000));
+        assert!(!one.grow_to(1001));
+        assert!(share(&budget, "b", &Arc::default()).is_none(), "one alone");
+        drop(one);
+        assert!(share(&budget, "b", &Arc::default()).unwrap().grow_to(1000));
+    }
+
+    #[test]
+    fn a_source_takes_a_quarter_and_a_connection_an_eighth() {
+        let budget = budget(80_000, 80);
+        let connection = Arc::default();
+        let mut shares = Vec::new();
+        for _ in 0..10 {
+            let mut one = share(&budget, "a", &connection).unwrap();
+            assert!(one.grow_to(1000));
+            shares.push(one);
+        }
+        assert!(share(&budget, "b", &connection).is_none(), "its requests");
+        shares.pop();
+        let mut one = share(&budget, "b", &connection).unwrap();
+        assert!(one.grow_to(1000));
+        assert!(!one.grow_to(1001), "its bytes");
+        drop(one);
+        for _ in 9..20 {
+            let mut one = share(&budget, "a", &Arc::default()).unwrap();
+            assert!(one.grow_to(1000));
+            shares.push(one);
+        }
+        assert!(share(&budget, "a", &Arc::default()).is_none());
+        assert!(!shares[0].grow_to(1001));
+        let mut other = share(&budget, "b", &Arc::default()).unwrap();
+        assert!(other.grow_to(10_000));
+    }
+
+    #[test]
+    fn what_was_held_is_given_back() {
+        let budget = budget(8000, 8);
+        let connection = Arc::<MemoryAccount>::default();
+        for n in 0..100 {
+            let mut one = share(&budget, &n.to_string(), &connection).unwrap();
+            assert!(one.grow_to(10) && one.grow_to(500) && one.grow_to(20));
+            assert_eq!(budget.load.bytes(), 500);
+            assert!(share(&budget, "refused", &connection).is_none());
+        }
+        assert_eq!(budget.load.bytes(), 0);
+        assert_eq!(budget.all.bytes.0.load(Ordering::SeqCst), 0);
+        assert_eq!(budget.all.requests.0.load(Ordering::SeqCst), 0);
+        assert_eq!(connection.requests.0.load(Ordering::SeqCst), 0);
+        let idle = |part: &MemoryAccount| {
+            part.requests.0.load(Ordering::SeqCst) == 0 && part.bytes.0.load(Ordering::SeqCst) == 0
+        };
+        assert!(budget.sources.iter().all(|part| idle(&part)));
+    }
+}

@@ -1,0 +1,379 @@
+//! Receives deliveries over HTTP: finds the source, applies the limits and reads the body. The pipeline then decides
+//! whether to accept the delivery.
+
+mod body;
+mod early_reject;
+mod large;
+mod senders;
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use early_reject::EarlyReject;
+use hookgate_backend::Backend;
+use hookgate_backend::delivery::{Delivery, Name};
+use hookgate_backend::failpoint;
+use hookgate_control::Follower;
+use hookgate_ingest::outcome::{HttpResponse, Outcome};
+use hookgate_ingest::pipeline::Gateway;
+use hookgate_ingest::sender::{Sender, TrustedProxies};
+use hookgate_ingest::tenants::Source;
+use hookgate_process::log::LogContext;
+use hookgate_telemetry::Step;
+use hookgate_trace::{Span, Trace};
+use http::request::Parts;
+use http::{Method, Request, Response};
+use hyper::body::{Body, Incoming};
+use large::{BufferPool, ReadPacer};
+use tokio::time::Instant;
+
+use super::budget::{BudgetShare, MemoryBudget};
+use super::response_body::{ResponseBody, response};
+use super::{ConnectionInfo, ConnectionLimits, RequestHandler, closing};
+
+const LOG_TARGET: &str = "hookgate::http::ingress";
+
+/// The request handler of the listener that providers send webhooks to.
+pub struct Ingress<B> {
+    gateway: Arc<Gateway<B>>,
+    limits: ConnectionLimits,
+    budget: Arc<MemoryBudget>,
+    pacer: ReadPacer,
+    buffers: BufferPool,
+    proxies: TrustedProxies,
+    /// Set if the management API defines tenants.
+    follower: Option<Follower>,
+}
+
+/// The parts of a delivery's path, `/in/{tenant}/{source}[/rest]`.
+struct DeliveryPath<'a> {
+    tenant: &'a str,
+    source: &'a str,
+    rest: &'a str,
+}
+
+impl<'a> DeliveryPath<'a> {
+    fn of(path: &'a str) -> Option<Self> {
+        let (tenant, behind) = path.strip_prefix("/in/")?.split_once('/')?;
+        let end = behind.find('/').unwrap_or(behind.len());
+        Some(Self {
+            tenant,
+            source: &behind[..end],
+            rest: &behind[end..],
+        })
+    }
+}
+
+/// Splits a request target into the source, as `TENANT/SOURCE`, and the rest of the path. The query is ignored.
+pub fn route(target: &str) -> Option<(&str, &str)> {
+    let path = target.split('?').next()?;
+    let rest = DeliveryPath::of(path)?.rest;
+    Some((source_of(path, rest), rest))
+}
+
+/// The methods that providers use to deliver events or to verify a URL.
+const METHODS: [Method; 6] = [
+    Method::POST,
+    Method::PUT,
+    Method::PATCH,
+    Method::GET,
+    Method::HEAD,
+    Method::OPTIONS,
+];
+
+impl<B: Backend> Ingress<B> {
+    /// Creates the ingress handler for a gateway.
+    pub fn new(gateway: Arc<Gateway<B>>, limits: ConnectionLimits) -> Self {
+        let load = Arc::clone(gateway.pressure.load());
+        let budget = Arc::new(MemoryBudget::new(&limits, load));
+        Self {
+            gateway,
+            limits,
+            budget,
+            pacer: ReadPacer::default(),
+            buffers: BufferPool::default(),
+            proxies: TrustedProxies::default(),
+            follower: None,
+        }
+    }
+
+    /// Makes requests for unknown sources wait for the next check of the control store.
+    #[must_use]
+    pub fn with_follower(self, follower: Option<Follower>) -> Self {
+        Self { follower, ..self }
+    }
+
+    /// Sets the proxies that may name the sender.
+    #[must_use]
+    pub fn behind(self, proxies: TrustedProxies) -> Self {
+        Self { proxies, ..self }
+    }
+
+    /// Finds a source that another gateway may just have created. Providers give up after a 404, so that is the outcome only
+    /// if the control store confirms it.
+    #[cold]
+    async fn find_new(
+        &self,
+        request: &Request<Incoming>,
+        connection: &ConnectionInfo,
+    ) -> Result<(Arc<Source>, String), Outcome> {
+        let path = request.uri().path();
+        let is_possible = |route: &DeliveryPath<'_>| {
+            Name::new(route.tenant)
+                .and(Name::new(route.source))
+                .is_some()
+                && !self.gateway.tenants.load().is_in_file(route.tenant)
+        };
+        let Some((follower, route)) = self
+            .follower
+            .as_ref()
+            .zip(DeliveryPath::of(path).filter(is_possible))
+        else {
+            return Err(Outcome::UnknownSource);
+        };
+        // A connection with a wide flow control window can buffer this stream's window while the request waits.
+        let _share = if request.version() == http::Version::HTTP_2 && self.max_waiting_streams() > 1
+        {
+            let announced = request
+                .body()
+                .size_hint()
+                .upper()
+                .and_then(|size| u32::try_from(size).ok());
+            let mut share = self
+                .budget
+                .share("", &connection.memory)
+                .ok_or(Outcome::Unavailable)?;
+            let buffered = announced.unwrap_or(u32::MAX).min(super::STREAM_WINDOW);
+            Some(
+                share
+                    .grow_to(buffered as usize)
+                    .then_some(share)
+                    .ok_or(Outcome::Unavailable)?,
+            )
+        } else {
+            None
+        };
+        let is_current = follower.refresh(route.tenant).await;
+        self.find(path).ok_or(if is_current {
+            Outcome::UnknownSource
+        } else {
+            Outcome::Unavailable
+        })
+    }
+
+    fn find(&self, path: &str) -> Option<(Arc<Source>, String)> {
+        let route = DeliveryPath::of(path)?;
+        let tenants = self.gateway.tenants.load();
+        let source = tenants.find(route.tenant, route.source)?;
+        Some((Arc::clone(source), route.rest.to_owned()))
+    }
+
+    /// Processes a delivery. Returns the response, and whether the request body was left unread.
+    async fn answer(
+        &self,
+        source: &Arc<Source>,
+        request: Request<Incoming>,
+        rest: String,
+        (id, begun): (uuid::Uuid, Instant),
+        (connection, sender): (&ConnectionInfo, Sender),
+    ) -> (HttpResponse, bool) {
+        let (arrived, received_at) = (Instant::now(), self.gateway.clock.wall_ms());
+        let (head, body) = request.into_parts();
+        let span = root_span(id, source, &head, sender);
+        let announced = body.size_hint().exact();
+        let received = self
+            .receive(
+                (&head, body),
+                (source, &rest),
+                arrived,
+                (connection, sender),
+            )
+            .await;
+        let is_unread = received.is_err();
+        let outcome = match received {
+            Ok((body, share)) => {
+                let telemetry = &self.gateway.telemetry;
+                telemetry.step(&source.metrics, Step::Read, arrived.elapsed());
+                let target = head.uri.path_and_query();
+                let delivery = Arc::new(Delivery {
+                    id,
+                    received_at,
+                    method: head.method,
+                    target: target.map_or("", |target| target.as_str()).to_owned(),
+                    rest,
+                    headers: head.headers,
+                    body,
+                });
+                let hold = Arc::new(share);
+                self.gateway.deliver(source, delivery, arrived, hold).await
+            }
+            Err(unread) => self.refuse_unread(&unread, source, &head, announced, (id, received_at)),
+        };
+        let (label, took) = (outcome.label(), begun.elapsed());
+        source.metrics.ended(label);
+        self.gateway.telemetry.answered(took);
+        failpoint::here(failpoint::BEFORE_ANSWER);
+        let answer = match &source.state {
+            Ok(ready) => outcome
+                .answer(Some(ready.plugin.manifest()))
+                .asking_for(&ready.setup.options),
+            Err(_) => outcome.answer(None),
+        };
+        if let Some(mut span) = span {
+            span.set("hookgate.outcome", label.name());
+            span.set("http.response.status_code", i64::from(answer.status));
+            if answer.status >= 500 {
+                span.fail(label.name());
+            }
+        }
+        tracing::debug!(target: LOG_TARGET, status = answer.status, ?took, "{}", label.name());
+        (answer, is_unread)
+    }
+
+    /// Checks a request against the limits and reads its body. Returns the body and its share of the memory budget.
+    async fn receive(
+        &self,
+        (head, body): (&Parts, Incoming),
+        (source, rest): (&Source, &str),
+        arrived: Instant,
+        (connection, sender): (&ConnectionInfo, Sender),
+    ) -> Result<(Bytes, BudgetShare), EarlyReject> {
+        self.check_sender(source, connection, sender)?;
+        if !METHODS.contains(&head.method) {
+            return Err(EarlyReject::method(&head.method));
+        }
+        let announced = body.size_hint().lower();
+        let max_body = source
+            .quota
+            .limits
+            .max_body
+            .unwrap_or(usize::MAX)
+            .min(source.policy.max_body.unwrap_or(self.limits.max_body));
+        if announced > max_body as u64 {
+            return Err(EarlyReject::TooLarge {
+                size: announced,
+                max_body,
+            });
+        }
+        let share = self
+            .budget
+            .share(source_of(head.uri.path(), rest), &connection.memory);
+        let mut share = share.ok_or(EarlyReject::TooMany)?;
+        if !share.grow_to(size(head)) {
+            return Err(EarlyReject::NoRoom { read: 0 });
+        }
+        let body = self.read(body, max_body, arrived, &mut share).await?;
+        Ok((body, share))
+    }
+}
+
+/// Starts the span of a delivery, if it is sampled. The sender's own trace is only linked, because anyone can send one.
+fn root_span(delivery: uuid::Uuid, source: &Source, head: &Parts, sender: Sender) -> Option<Span> {
+    let mut span = Trace::of(delivery)?.root("delivery")?;
+    span.link(
+        head.headers
+            .get("traceparent")
+            .and_then(|value| value.to_str().ok()),
+    );
+    span.set("hookgate.tenant", source.tenant.to_string());
+    span.set("hookgate.source", source.name.to_string());
+    span.set("client.address", sender.address().to_string());
+    Some(span)
+}
+
+/// Returns the `tenant/source` part of a delivery's path. `rest` is the part of the path after the source.
+fn source_of<'a>(path: &'a str, rest: &str) -> &'a str {
+    let name = path.strip_prefix("/in/").unwrap_or(path);
+    name.strip_suffix(rest).unwrap_or(name)
+}
+
+/// Returns the size of a request's target and headers, in bytes.
+fn size(head: &Parts) -> usize {
+    let target = head
+        .uri
+        .path_and_query()
+        .map_or(0, |target| target.as_str().len());
+    let headers = head.headers.iter();
+    let headers = headers.map(|(name, value)| name.as_str().len() + value.len());
+    target + headers.sum::<usize>()
+}
+
+impl<B: Backend> RequestHandler for Ingress<B> {
+    type Body = ResponseBody;
+
+    fn proxies(&self) -> TrustedProxies {
+        self.proxies.clone()
+    }
+
+    fn needs_client_certificates(&self) -> bool {
+        self.gateway.tenants.load().need_client_certificates()
+    }
+
+    fn max_waiting_streams(&self) -> u32 {
+        if self.gateway.payloads.is_some() {
+            64
+        } else {
+            1
+        }
+    }
+
+    async fn handle(
+        self: &Arc<Self>,
+        request: Request<Incoming>,
+        connection: &ConnectionInfo,
+    ) -> Response<ResponseBody> {
+        let (id, begun) = (uuid::Uuid::now_v7(), Instant::now());
+        let (version, has_body) = (request.version(), !request.body().is_end_stream());
+        let sender = match connection.is_trusted {
+            true => self.proxies.sender(connection.peer, request.headers()),
+            false => Sender::Known(connection.peer),
+        };
+        let found = match self.find(request.uri().path()) {
+            Some(found) => Ok(found),
+            None => Box::pin(self.find_new(&request, connection)).await,
+        };
+        let (source, rest) = match found {
+            Ok(found) => found,
+            Err(outcome) => {
+                self.refuse_unroutable(request, id, sender.address(), &outcome);
+                return closing(response(outcome.answer(None), id), version, has_body);
+            }
+        };
+        let about = LogContext {
+            tenant: source.tenant.clone(),
+            source: source.name.clone(),
+            delivery: id,
+            sender: Some(sender.address()),
+        };
+        let answered = self.answer(&source, request, rest, (id, begun), (connection, sender));
+        let (answer, is_unread) = about.during(answered).await;
+        closing(response(answer, id), version, is_unread && has_body)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn routes_split_at_the_first_two_names_and_keep_the_rest() {
+        let route =
+            |path| DeliveryPath::of(path).map(|route| (route.tenant, route.source, route.rest));
+        assert_eq!(route("/in/acme/gh"), Some(("acme", "gh", "")));
+        assert_eq!(route("/in/acme/gh/"), Some(("acme", "gh", "/")));
+        assert_eq!(
+            route("/in/acme/gh/a//b%2F"),
+            Some(("acme", "gh", "/a//b%2F"))
+        );
+        assert_eq!(source_of("/in/acme/gh/a//b", "/a//b"), "acme/gh");
+        assert_eq!(source_of("/in/acme/gh", ""), "acme/gh");
+        for path in ["/", "/in", "/in/", "/in/acme", "/out/acme/gh", "in/acme/gh"] {
+            assert_eq!(route(path), None, "{path}");
+        }
+        assert_eq!(
+            route("/in//gh"),
+            Some(("", "gh", "")),
+            "no tenant has the empty name"
+        );
+    }
+}

@@ -1,0 +1,177 @@
+//! Reads a request's body within the limits on size, time and memory.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use hookgate_backend::Backend;
+use http_body_util::BodyExt as _;
+use hyper::body::{Body as _, Incoming};
+use tokio::time::{Instant, timeout, timeout_at};
+
+use super::Ingress;
+use super::early_reject::EarlyReject;
+use super::large::TURN;
+use crate::budget::BudgetShare;
+use crate::{ConnectionLimits, RequestHandler as _};
+
+/// How long a large body waits for room in the memory budget.
+const LARGE_WAIT: Duration = Duration::from_mins(1);
+
+/// How much of a large body must arrive before memory is reserved for the rest.
+const LARGE_START: usize = 64 << 10;
+
+/// Counts a body's bytes as they arrive, because the declared length may be false.
+struct BodyReader {
+    body: Incoming,
+    announced: Option<u64>,
+    max_body: usize,
+    read: usize,
+}
+
+impl BodyReader {
+    /// Returns the next bytes, which must arrive by `due`, or `None` at the end.
+    async fn next(&mut self, due: Instant) -> Result<Option<Bytes>, EarlyReject> {
+        let too_slow = EarlyReject::TooSlow {
+            read: self.read,
+            announced: self.announced,
+        };
+        let data = match timeout_at(due, self.body.frame()).await {
+            Ok(None) => return Ok(None),
+            Ok(Some(Ok(frame))) => frame.into_data().unwrap_or_default(),
+            // After an error, the sender has disconnected or sent invalid HTTP, so it will not read the response.
+            Ok(Some(Err(_))) | Err(_) => return Err(too_slow),
+        };
+        // An endless series of empty HTTP/2 frames is always ready, so `timeout_at` would never fire.
+        if data.is_empty() && Instant::now() >= due {
+            return Err(too_slow);
+        }
+        self.read += data.len();
+        if self.read > self.max_body {
+            return Err(EarlyReject::TooLarge {
+                size: self.read as u64,
+                max_body: self.max_body,
+            });
+        }
+        Ok(Some(data))
+    }
+}
+
+impl<B: Backend> Ingress<B> {
+    /// Reads a body. One that arrives in a single frame is not copied.
+    pub(super) async fn read(
+        &self,
+        body: Incoming,
+        max_body: usize,
+        begun: Instant,
+        share: &mut BudgetShare,
+    ) -> Result<Bytes, EarlyReject> {
+        let (announced, head) = (body.size_hint().exact(), share.bytes());
+        let is_large = announced > Some(self.limits.max_body as u64);
+        let mut reader = BodyReader {
+            body,
+            announced,
+            max_body,
+            read: 0,
+        };
+        let (mut first, mut all) = (Bytes::new(), Vec::new());
+        while let Some(data) = reader.next(self.due(begun, reader.read)).await? {
+            let read = first.len() + all.len();
+            let holds = self.capacity(read, all.capacity(), data.len());
+            let must_wait = reader.read > self.limits.max_body
+                || (is_large && (reader.read >= LARGE_START || share.is_crowded()));
+            if must_wait || !share.grow_to(head + holds) {
+                return match must_wait || is_large {
+                    true => {
+                        Box::pin(self.read_large(reader, [first, all.into(), data], share)).await
+                    }
+                    false => Err(EarlyReject::NoRoom { read }),
+                };
+            }
+            if read == 0 {
+                first = data;
+            } else if !data.is_empty() {
+                all.reserve_exact(holds - all.len());
+                all.extend_from_slice(&std::mem::take(&mut first));
+                all.extend_from_slice(&data);
+            }
+        }
+        Ok(if all.is_empty() {
+            first
+        } else {
+            Bytes::from(all)
+        })
+    }
+
+    /// Reads the rest of a body above `server.max_body`, after the parts `start`.
+    async fn read_large(
+        &self,
+        mut reader: BodyReader,
+        start: [Bytes; 3],
+        share: &mut BudgetShare,
+    ) -> Result<Bytes, EarlyReject> {
+        let (size, read) = (
+            reader
+                .announced
+                .and_then(|size| size.try_into().ok())
+                .unwrap_or(reader.max_body),
+            reader.read,
+        );
+        let spare = self.buffers.join();
+        timeout(
+            LARGE_WAIT,
+            share.reserve_large(size, self.max_waiting_streams()),
+        )
+        .await
+        .ok()
+        .flatten()
+        .ok_or(EarlyReject::NoRoom { read })?;
+        let mut buffer = spare.take(size, reader.announced.is_some()).await;
+        let all = &mut buffer.bytes;
+        let (mut begun, mut turn_ends) = (Instant::now(), TURN);
+        for part in start {
+            all.extend_from_slice(&part);
+        }
+        // Others may be waiting for the room, so each MiB has only a tenth of the body timeout. The first has three tenths.
+        let allowed = |bytes: usize| {
+            self.limits.body_timeout / 10 * u32::try_from(3 + (bytes >> 20)).unwrap_or(u32::MAX)
+        };
+        while let Some(data) = reader.next(begun + allowed(reader.read - read)).await? {
+            all.extend_from_slice(&data);
+            if all.len() >= turn_ends {
+                turn_ends = all.len() + TURN;
+                begun += self.pacer.wait().await;
+            } else {
+                tokio::task::yield_now().await;
+            }
+        }
+        Ok(Bytes::from_owner(buffer))
+    }
+
+    /// Returns the buffer capacity for the `read` bytes received so far plus `more`. If the current capacity `so_far`
+    /// is too small, it is at least doubled, up to `max_body`, so that the body is not copied for every frame.
+    fn capacity(&self, read: usize, so_far: usize, more: usize) -> usize {
+        let needed = read + more;
+        if needed <= so_far || read == 0 {
+            return needed.max(so_far);
+        }
+        needed.max(2 * so_far).min(self.limits.max_body)
+    }
+
+    /// Returns the deadline for the next bytes of a body, given that `read` bytes have arrived.
+    fn due(&self, begun: Instant, read: usize) -> Instant {
+        let ConnectionLimits {
+            body_timeout,
+            body_grace,
+            min_body_rate,
+            ..
+        } = self.limits;
+        let allowed = match min_body_rate {
+            0 => body_timeout,
+            rate => {
+                let ms = (read as u64).saturating_mul(1000) / rate as u64;
+                body_timeout.min(body_grace + Duration::from_millis(ms))
+            }
+        };
+        begun + allowed
+    }
+}

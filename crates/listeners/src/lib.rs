@@ -1,0 +1,470 @@
+//! The HTTP server for all of the gateway's listeners. It accepts connections, serves their requests, and drains
+//! them at shutdown. Within this crate, only this module and its submodules use hyper.
+
+mod activity;
+pub mod admin;
+mod api;
+mod budget;
+pub mod client;
+mod connection;
+mod connection_log;
+mod ingress;
+mod objects;
+mod peers;
+pub mod readiness;
+pub mod recorder;
+mod response_body;
+pub mod sqs;
+
+use std::convert::Infallible;
+use std::error::Error;
+use std::future::Future;
+use std::net::SocketAddr;
+use std::pin::{Pin, pin};
+use std::sync::Arc;
+use std::time::Duration;
+
+use activity::{
+    CloseReason, ConnectionActivity, ConnectionRegistry, StreamedResponse, WatchedStream,
+};
+pub use connection::ConnectionInfo;
+use hookgate_ingest::sender::TrustedProxies;
+use hookgate_ingest::sender::proxy_protocol::{self, ProxyHeaderError};
+use hookgate_telemetry::SharedTelemetry;
+use hookgate_tls::{ClientChain, ListenerTls};
+use http::{HeaderValue, Request, Response, Version, header};
+use hyper::body::{Body, Incoming};
+use hyper::server::conn::{http1, http2};
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::server::graceful::GracefulConnection;
+pub use ingress::{Ingress, route};
+use peers::{PeerConnections, PeerSlot};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
+use tokio::time::{sleep, timeout};
+
+const LOG_TARGET: &str = "hookgate::http";
+
+/// The maximum number of concurrent streams on an HTTP/2 connection.
+const MAX_STREAMS: u32 = 128;
+/// The HTTP/2 flow control window of one stream, in bytes. It is small because buffered data is usually not charged to the
+/// memory budget. Most bodies are read immediately, and this much in transit is enough for 2 MB/s at a round-trip time of 100 ms.
+const STREAM_WINDOW: u32 = 256 << 10;
+
+/// The size, time and concurrency limits of a listener.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ConnectionLimits {
+    /// The maximum size of a request body, in bytes.
+    pub max_body: usize,
+    /// The maximum size of a request head (the request line and headers), in bytes.
+    pub max_header_bytes: usize,
+    /// The maximum number of headers in a request.
+    pub max_headers: usize,
+    /// The time limit for receiving a request head.
+    pub header_timeout: Duration,
+    /// How long a connection without requests stays open.
+    pub idle_timeout: Duration,
+    /// The time limit for receiving a request body, measured from the end of the headers.
+    pub body_timeout: Duration,
+    /// The minimum rate at which a body must arrive, in bytes per second. 0 disables the limit.
+    pub min_body_rate: usize,
+    /// The extra time that a body may take in addition to the time allowed by `min_body_rate`.
+    pub body_grace: Duration,
+    /// The maximum number of open connections. Further connections wait to be accepted.
+    pub max_connections: usize,
+    /// The maximum number of open connections from one IP address. Further connections are closed. 0 disables the
+    /// limit.
+    pub max_connections_per_address: usize,
+    /// The maximum number of requests in flight.
+    pub max_requests: usize,
+    /// The maximum memory that all deliveries in flight may use together, in bytes.
+    pub memory_budget: usize,
+}
+
+impl Default for ConnectionLimits {
+    fn default() -> Self {
+        Self {
+            max_body: 1 << 20,
+            max_header_bytes: 32 << 10,
+            max_headers: 100,
+            header_timeout: Duration::from_secs(15),
+            // Load balancers reuse an idle connection for up to 60 s, so the gateway must keep it open for longer.
+            idle_timeout: Duration::from_secs(75),
+            body_timeout: Duration::from_secs(10),
+            min_body_rate: 1 << 10,
+            body_grace: Duration::from_secs(5),
+            max_connections: 10_000,
+            max_connections_per_address: 0,
+            max_requests: 20_000,
+            memory_budget: 256 << 20,
+        }
+    }
+}
+
+/// The error returned when a listener cannot bind to its address.
+#[derive(Debug, thiserror::Error)]
+#[error("cannot listen on {address}: {reason}\nhint: {}", hint(reason, *.address, .key))]
+pub struct ListenError {
+    address: SocketAddr,
+    key: &'static str,
+    #[source]
+    reason: std::io::Error,
+}
+
+fn hint(reason: &std::io::Error, address: SocketAddr, key: &str) -> String {
+    match reason.kind() {
+        std::io::ErrorKind::AddrInUse => {
+            format!(
+                "another process is using port {}; stop it or choose another `{key}`",
+                address.port()
+            )
+        }
+        std::io::ErrorKind::PermissionDenied => {
+            "ports below 1024 need the capability CAP_NET_BIND_SERVICE".into()
+        }
+        _ => format!("check the address in `{key}`"),
+    }
+}
+
+/// Binds a listener to `address`. `key` is the configuration key that error messages refer to.
+pub async fn listen(address: SocketAddr, key: &'static str) -> Result<TcpListener, ListenError> {
+    TcpListener::bind(address)
+        .await
+        .map_err(|reason| ListenError {
+            address,
+            key,
+            reason,
+        })
+}
+
+/// Adds `Connection: close` to an HTTP/1 response if the request body was not fully read. The rest of the body could
+/// otherwise be mistaken for the next request. HTTP/2 does not need this, because its streams are separate.
+fn closing<B>(mut answer: Response<B>, version: Version, is_unread: bool) -> Response<B> {
+    if is_unread && version <= Version::HTTP_11 {
+        let close = HeaderValue::from_static("close");
+        answer.headers_mut().insert(header::CONNECTION, close);
+    }
+    answer
+}
+
+/// Handles the requests of one listener.
+///
+/// # Cancel safety
+///
+/// The future of [`RequestHandler::handle`] can be dropped at any `await` if the client closes its connection or resets
+/// its stream. A handler must move work that has to complete to a task or thread that outlives the request.
+pub trait RequestHandler: Send + Sync + 'static {
+    /// The type of the response body.
+    type Body: Body<Data = bytes::Bytes, Error: Error + Send + Sync> + Send + 'static;
+
+    /// Returns the proxies in front of the listener.
+    fn proxies(&self) -> TrustedProxies {
+        TrustedProxies::default()
+    }
+
+    /// Returns whether a new TLS connection is asked for a client certificate.
+    fn needs_client_certificates(&self) -> bool {
+        false
+    }
+
+    /// Returns how many streams of an HTTP/2 connection may remain unread for long. The connection's flow control window has
+    /// room for them, so that they cannot block the others.
+    fn max_waiting_streams(&self) -> u32 {
+        1
+    }
+
+    /// Responds to a request.
+    fn handle(
+        self: &Arc<Self>,
+        request: Request<Incoming>,
+        connection: &ConnectionInfo,
+    ) -> impl Future<Output = Response<Self::Body>> + Send;
+}
+
+/// Accepts connections until `stop` resolves. Then closes the idle connections and waits for the others to finish.
+pub async fn serve<H: RequestHandler>(
+    listener: TcpListener,
+    tls: Option<ListenerTls>,
+    handler: Arc<H>,
+    limits: ConnectionLimits,
+    telemetry: SharedTelemetry,
+    stop: impl Future<Output = ()>,
+) {
+    let most = limits.max_connections.min(Semaphore::MAX_PERMITS);
+    let server = Arc::new(ConnectionServer {
+        http1: http1(&limits),
+        http2: http2(&limits, handler.max_waiting_streams()),
+        tls,
+        proxies: handler.proxies(),
+        peers: Arc::new(PeerConnections::new(limits.max_connections_per_address)),
+        telemetry,
+        limits,
+        places: Arc::new(Semaphore::new(most)),
+        connections: Arc::default(),
+    });
+    let (ending, ended) = watch::channel(());
+    let mut stop = pin!(stop);
+    loop {
+        let accepted = async {
+            let (stream, from) = listener.accept().await?;
+            let Some(of_peer) = server.admit(from) else {
+                return Ok(None);
+            };
+            let places = (of_peer, server.place().await);
+            Ok::<_, std::io::Error>(Some((stream, from, places)))
+        };
+        let accepted = tokio::select! {
+            accepted = accepted => accepted,
+            () = &mut stop => break,
+        };
+        match accepted {
+            Ok(Some((stream, mut from, places))) => {
+                let (server, handler) = (Arc::clone(&server), Arc::clone(&handler));
+                let ended = ended.clone();
+                let open = server.connections.open();
+                tokio::spawn(async move {
+                    let telemetry = &server.telemetry;
+                    telemetry.connections().inc();
+                    let served =
+                        server.connection((stream, &mut from), &open.activity, handler, ended);
+                    if let Err(error) = served.await {
+                        let read = open.activity.head_bytes();
+                        connection_log::tell(&*error, from, read, &server.limits, telemetry);
+                    }
+                    telemetry.connections().dec();
+                    drop((open, places));
+                });
+            }
+            Ok(None) => {}
+            // The usual cause is a lack of file descriptors, so wait for other connections to close.
+            Err(error) => {
+                tracing::warn!(target: LOG_TARGET, %error, "cannot accept a connection");
+                sleep(Duration::from_millis(50)).await;
+            }
+        }
+    }
+    drop((listener, ended));
+    let _ = ending.send(());
+    ending.closed().await;
+}
+
+fn http1(limits: &ConnectionLimits) -> http1::Builder {
+    let mut builder = http1::Builder::new();
+    builder
+        .timer(TokioTimer::new())
+        // hyper's timeout would also count the idle time before a request. The `activity` module enforces the limit
+        // instead.
+        .header_read_timeout(None)
+        .max_headers(limits.max_headers)
+        .max_buf_size(limits.max_header_bytes.max(8 << 10));
+    builder
+}
+
+fn http2(limits: &ConnectionLimits, waiting: u32) -> http2::Builder<TokioExecutor> {
+    let mut builder = http2::Builder::new(TokioExecutor::new());
+    let header_bytes = u32::try_from(limits.max_header_bytes).unwrap_or(u32::MAX);
+    builder
+        .timer(TokioTimer::new())
+        .max_concurrent_streams(MAX_STREAMS)
+        .max_header_list_size(header_bytes)
+        // Limits the unread data that a client may send across all streams of a connection.
+        .initial_connection_window_size((waiting + 1) * STREAM_WINDOW)
+        .initial_stream_window_size(STREAM_WINDOW)
+        .max_send_buf_size(64 << 10)
+        // Disconnects a client that opens and resets streams faster than the server accepts them (CVE-2023-44487).
+        .max_pending_accept_reset_streams(20)
+        .max_local_error_reset_streams(100)
+        .keep_alive_interval(limits.header_timeout)
+        .keep_alive_timeout(limits.header_timeout);
+    builder
+}
+
+/// The settings and state that all connections of a listener share.
+struct ConnectionServer {
+    http1: http1::Builder,
+    http2: http2::Builder<TokioExecutor>,
+    tls: Option<ListenerTls>,
+    limits: ConnectionLimits,
+    proxies: TrustedProxies,
+    peers: Arc<PeerConnections>,
+    telemetry: SharedTelemetry,
+    /// One permit for each allowed connection.
+    places: Arc<Semaphore>,
+    connections: Arc<ConnectionRegistry>,
+}
+
+type ConnectionError = Box<dyn Error + Send + Sync>;
+
+impl ConnectionServer {
+    /// Counts a connection towards the limit of its address, unless that is a trusted proxy. At the limit, the connection must
+    /// be closed without a response, which would use the resources that the limit protects.
+    fn admit(&self, from: SocketAddr) -> Option<PeerSlot> {
+        if self.proxies.ranges.contains(from.ip()) {
+            return Some(PeerSlot::default());
+        }
+        let slot = self.peers.place(from.ip());
+        if slot.is_none() {
+            self.telemetry.connection_refused();
+            connection_log::tell_crowded(from, &self.limits, &self.telemetry);
+        }
+        slot
+    }
+
+    /// Waits for a connection permit. If none is free, closes the connections that have been idle longest.
+    async fn place(&self) -> OwnedSemaphorePermit {
+        loop {
+            if let Ok(free) = Arc::clone(&self.places).try_acquire_owned() {
+                return free;
+            }
+            self.connections.make_room();
+            // Retry after a short wait, because more connections may have become idle by then.
+            let _ = timeout(Duration::from_millis(50), self.places.acquire()).await;
+        }
+    }
+
+    /// Serves a connection. A PROXY header replaces `from`.
+    async fn connection<H: RequestHandler>(
+        &self,
+        (mut stream, from): (TcpStream, &mut SocketAddr),
+        activity: &Arc<ConnectionActivity>,
+        handler: Arc<H>,
+        mut ended: watch::Receiver<()>,
+    ) -> Result<(), ConnectionError> {
+        let header_timeout = self.limits.header_timeout;
+        // A response is one small write, so Nagle's algorithm would only delay it.
+        stream.set_nodelay(true)?;
+        let (mut is_trusted, mut _slot) =
+            (self.proxies.ranges.contains(from.ip()), PeerSlot::default());
+        if is_trusted && self.proxies.proxy_protocol {
+            let client = tokio::select! {
+                read = timeout(header_timeout, proxy_protocol::read(&mut stream)) => read.unwrap_or(Err(ProxyHeaderError::Incomplete))?,
+                _ = ended.changed() => return Ok(()),
+            };
+            // A TCP load balancer passes on whatever forwarding headers its client sends.
+            is_trusted = client.is_some_and(|client| self.proxies.ranges.contains(client.ip()));
+            *from = client.unwrap_or(*from);
+            let Some(slot) = self.admit(*from) else {
+                return Ok(());
+            };
+            _slot = slot;
+        }
+        let mut peer = ConnectionInfo::new(from.ip(), is_trusted);
+        let Some(tls) = &self.tls else {
+            let mut first = [0];
+            tokio::select! {
+                begun = stream.peek(&mut first) => { begun?; }
+                _ = self.over(activity) => return Ok(()),
+                _ = ended.changed() => return Ok(()),
+            }
+            let is_http2 = timeout(header_timeout, begins_http2(&stream)).await??;
+            return self
+                .requests((stream, peer), activity, is_http2, handler, ended)
+                .await;
+        };
+        let asks = handler.needs_client_certificates();
+        // Boxed because the TLS state is large, and plaintext connections should not pay for it.
+        let accepting = Box::pin(tls.accept(stream, asks));
+        let Some(stream) = timeout(header_timeout, accepting).await?? else {
+            return Ok(());
+        };
+        peer.certificates = asks.then(|| ClientChain::of(stream.get_ref().1));
+        let is_http2 = stream.get_ref().1.alpn_protocol() == Some(b"h2");
+        Box::pin(self.requests((stream, peer), activity, is_http2, handler, ended)).await
+    }
+
+    async fn requests<H: RequestHandler>(
+        &self,
+        (stream, peer): (
+            impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+            ConnectionInfo,
+        ),
+        activity: &Arc<ConnectionActivity>,
+        is_http2: bool,
+        handler: Arc<H>,
+        ended: watch::Receiver<()>,
+    ) -> Result<(), ConnectionError> {
+        activity.rests();
+        let (peer, running) = (Arc::new(peer), Arc::clone(activity));
+        let info = Arc::clone(&peer);
+        let service = service_fn(move |request: Request<Incoming>| {
+            let (handler, peer) = (Arc::clone(&handler), Arc::clone(&peer));
+            let at_work = running.begins();
+            // hyper reserves room for this future in each connection, also while it is idle.
+            Box::pin(async move {
+                let mut response = handler.handle(request, &peer).await;
+                if let Some(streamed) = response.extensions_mut().remove::<StreamedResponse>() {
+                    streamed.hold(at_work);
+                }
+                Ok::<_, Infallible>(response)
+            })
+        });
+        if is_http2 {
+            let mut connection =
+                Box::pin(self.http2.serve_connection(TokioIo::new(stream), service));
+            self.keep(connection.as_mut(), &info, activity, ended).await
+        } else {
+            let stream = TokioIo::new(WatchedStream::new(stream, Arc::clone(activity)));
+            let connection = pin!(self.http1.serve_connection(stream, service));
+            self.keep(connection, &info, activity, ended).await
+        }
+    }
+
+    /// Resolves when the connection should be closed, and returns the reason.
+    async fn over(&self, activity: &ConnectionActivity) -> CloseReason {
+        let limits = &self.limits;
+        activity
+            .over(limits.idle_timeout, limits.header_timeout)
+            .await
+    }
+
+    /// Serves a connection until the client closes it, it times out, or the listener shuts down.
+    async fn keep<C: GracefulConnection<Error = hyper::Error>>(
+        &self,
+        mut connection: Pin<&mut C>,
+        info: &ConnectionInfo,
+        activity: &ConnectionActivity,
+        mut ended: watch::Receiver<()>,
+    ) -> Result<(), ConnectionError> {
+        let header_timeout = self.limits.header_timeout;
+        let over = tokio::select! {
+            over = connection.as_mut() => return Ok(over?),
+            over = self.over(activity) => over,
+            _ = ended.changed() => CloseReason::Idle,
+            () = info.close.notified() => CloseReason::Idle,
+        };
+        if over == CloseReason::SlowHead {
+            return Err(connection_log::HeaderTimeout.into());
+        }
+        connection.as_mut().graceful_shutdown();
+        activity.rests();
+        // Let requests in flight finish. A responsive client then closes the connection immediately, and any other
+        // client times out.
+        tokio::select! {
+            over = connection => Ok(over?),
+            _ = activity.over(header_timeout, header_timeout) => Ok(()),
+        }
+    }
+}
+
+/// Returns whether a plaintext connection starts with the HTTP/2 preface (RFC 9113, section 3.4). Consumes no data.
+async fn begins_http2(stream: &TcpStream) -> std::io::Result<bool> {
+    const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+    let mut seen = [0; PREFACE.len()];
+    let mut before = 0;
+    loop {
+        let length = stream.peek(&mut seen).await?;
+        if length == PREFACE.len() || length == 0 || !PREFACE.starts_with(&seen[..length]) {
+            return Ok(seen == PREFACE);
+        }
+        // `peek` returns immediately while any data is buffered, so sleep to avoid spinning until more arrives.
+        if length == before {
+            sleep(Duration::from_millis(5)).await;
+        }
+        before = length;
+    }
+}
+
+#[cfg(test)]
+mod tests;

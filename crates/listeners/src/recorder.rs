@@ -1,0 +1,168 @@
+//! A recording proxy in front of a gateway. It forwards each request unchanged, and passes the request and the
+//! gateway's response to an observer before it responds.
+//!
+//! The sender receives the gateway's response, so a 2xx status carries the gateway's usual guarantee. If the gateway
+//! does not respond, the sender receives 503.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use hookgate_ingest::outcome::Outcome;
+use hookgate_process::clock::{Clock as _, SystemClock};
+use http::header::{self, HeaderName};
+use http::request::Parts;
+use http::{HeaderMap, HeaderValue, Method, Request, Response};
+use http_body_util::{BodyExt, LengthLimitError, Limited};
+use hyper::body::Incoming;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
+use tokio::time::timeout;
+
+use super::client::{self, BufferedResponse, ClientError, Endpoint};
+use super::response_body::{ResponseBody, response};
+use super::{ConnectionInfo, ConnectionLimits, RequestHandler, closing};
+
+/// The maximum number of requests held in memory. Further requests wait.
+const AT_ONCE: usize = 32;
+
+/// The hop-by-hop headers, which apply to a single connection and are not forwarded.
+const OF_CONNECTION: [HeaderName; 7] = [
+    header::CONNECTION,
+    header::EXPECT,
+    header::TE,
+    header::TRAILER,
+    header::TRANSFER_ENCODING,
+    header::UPGRADE,
+    HeaderName::from_static("keep-alive"),
+];
+
+/// A forwarded request and the gateway's response to it.
+pub struct Exchange {
+    /// When the request arrived, in milliseconds since the Unix epoch.
+    pub received_at: u64,
+    /// The request method.
+    pub method: Method,
+    /// The path and query of the request.
+    pub target: String,
+    /// The request headers, without hop-by-hop headers.
+    pub headers: HeaderMap,
+    /// The request body.
+    pub body: Bytes,
+    /// The gateway's response, or the reason why there was none.
+    pub reply: Result<BufferedResponse, ClientError>,
+}
+
+/// A notification from a [`Recorder`] to its observer.
+pub enum RecorderEvent {
+    /// A request was forwarded. The client gets its response only after the observer drops the `oneshot::Sender`.
+    Passed(Box<Exchange>, oneshot::Sender<()>),
+    /// A request was not forwarded because its body was too large or too slow. Contains its path and the response
+    /// status.
+    Unread(String, u16),
+}
+
+/// The request handler of the recording proxy.
+pub struct Recorder {
+    to: Endpoint,
+    limits: ConnectionLimits,
+    places: Arc<Semaphore>,
+    seen: mpsc::Sender<RecorderEvent>,
+}
+
+impl Recorder {
+    /// Creates a recorder that forwards to the gateway at `to`. Also returns the receiver of the recorder's
+    /// notifications.
+    pub fn new(to: Endpoint, limits: ConnectionLimits) -> (Self, mpsc::Receiver<RecorderEvent>) {
+        let (seen, shown) = mpsc::channel(AT_ONCE);
+        let places = Arc::new(Semaphore::new(AT_ONCE));
+        let recorder = Self {
+            to,
+            limits,
+            places,
+            seen,
+        };
+        (recorder, shown)
+    }
+
+    async fn read(&self, body: Incoming) -> Result<Bytes, Outcome> {
+        let whole = Limited::new(body, self.limits.max_body).collect();
+        match timeout(self.limits.body_timeout, whole).await {
+            Ok(Ok(whole)) => Ok(whole.to_bytes()),
+            Ok(Err(error)) if error.is::<LengthLimitError>() => Err(Outcome::TooLarge),
+            _ => Err(Outcome::TooSlow),
+        }
+    }
+
+    async fn pass(
+        self: Arc<Self>,
+        head: Parts,
+        body: Bytes,
+        _place: Option<OwnedSemaphorePermit>,
+    ) -> Option<Response<ResponseBody>> {
+        let received_at = SystemClock.wall_ms();
+        let target = head.uri.path_and_query().map_or("/", |it| it.as_str());
+        let mut headers = end_to_end(head.headers);
+        // HTTP/2 sends the host in `:authority` instead of a `Host` header.
+        let host = head.uri.authority().map(http::uri::Authority::as_str);
+        if let Some(host) = host.and_then(|host| HeaderValue::from_str(host).ok()) {
+            headers.entry(header::HOST).or_insert(host);
+        }
+        let reply = client::deliver(&self.to, &head.method, target, &headers, body.clone()).await;
+        let answer = reply.as_ref().ok().map(|reply| {
+            let mut answer = Response::new(reply.body.clone().into());
+            *answer.status_mut() = reply.status;
+            *answer.headers_mut() = end_to_end(reply.headers.clone());
+            answer
+        });
+        let exchange = Exchange {
+            received_at,
+            method: head.method,
+            target: target.into(),
+            headers,
+            body,
+            reply,
+        };
+        let (done, shown) = oneshot::channel();
+        let _ = self
+            .seen
+            .send(RecorderEvent::Passed(exchange.into(), done))
+            .await;
+        let _ = shown.await;
+        answer
+    }
+}
+
+fn end_to_end(mut headers: HeaderMap) -> HeaderMap {
+    for name in OF_CONNECTION {
+        headers.remove(name);
+    }
+    headers
+}
+
+impl RequestHandler for Recorder {
+    type Body = ResponseBody;
+
+    async fn handle(
+        self: &Arc<Self>,
+        request: Request<Incoming>,
+        _: &ConnectionInfo,
+    ) -> Response<ResponseBody> {
+        let own = |outcome: Outcome| response(outcome.answer(None), uuid::Uuid::nil());
+        let place = Arc::clone(&self.places).acquire_owned().await.ok();
+        let (head, body) = request.into_parts();
+        let body = match self.read(body).await {
+            Ok(body) => body,
+            Err(outcome) => {
+                let answer = own(outcome);
+                let unread =
+                    RecorderEvent::Unread(head.uri.path().into(), answer.status().as_u16());
+                let _ = self.seen.send(unread).await;
+                return closing(answer, head.version, true);
+            }
+        };
+        // Forward in a separate task, so that a request that reached the gateway is recorded even if the client
+        // disconnects.
+        let passed = tokio::spawn(Arc::clone(self).pass(head, body, place)).await;
+        let answer = passed.ok().flatten();
+        answer.unwrap_or_else(|| own(Outcome::Unavailable))
+    }
+}

@@ -1,0 +1,161 @@
+//! Formats a message for a `ReceiveMessage` response, with the requested attributes and the MD5 digests that SDKs
+//! check.
+
+use std::borrow::Cow;
+
+use data_encoding::HEXLOWER;
+use hookgate_backend::queue::consume::{QueueId, ReceivedMessage};
+use hookgate_message::attribute::data_type;
+use hookgate_plugin_host::crypto::sha256;
+use md5::{Digest as _, Md5};
+use serde_json::{Map, Value, json};
+
+/// The supported system attributes (SQS API reference, ReceiveMessage). Other requested names are ignored: SQS has
+/// system attributes that the embedded queues never set, and also accepts the names of queue attributes.
+const SYSTEM: [&str; 7] = [
+    "ApproximateFirstReceiveTimestamp",
+    "ApproximateReceiveCount",
+    "DeadLetterQueueSourceArn",
+    "MessageDeduplicationId",
+    "MessageGroupId",
+    "SentTimestamp",
+    "SequenceNumber",
+];
+
+/// Returns whether a requested name selects all attributes.
+pub(super) fn selects_all(name: &str) -> bool {
+    matches!(name, "All" | "*" | ".*")
+}
+
+/// Converts a message to JSON. `system` and `attributes` are the requested system and message attribute names. `arn` is
+/// the ARN of the queue that dead letters come from.
+pub(super) fn write(
+    taken: &ReceivedMessage,
+    system: &[String],
+    attributes: &[String],
+    arn: &str,
+) -> Value {
+    let message = &taken.held.message;
+    let mut json = json!({
+        "MessageId": message_id(taken),
+        "ReceiptHandle": taken.handle.text(),
+        "MD5OfBody": HEXLOWER.encode(&Md5::digest(&message.body)),
+        "Body": String::from_utf8_lossy(&message.body),
+    });
+    let chosen = system_attributes(taken, system, arn);
+    if !chosen.is_empty() {
+        json["Attributes"] = Value::Object(chosen);
+    }
+    let mut chosen: Vec<&(Cow<'_, str>, String)> = message
+        .attributes
+        .iter()
+        .filter(|(name, _)| is_asked(name, attributes))
+        .collect();
+    if !chosen.is_empty() {
+        chosen.sort_by(|(a, _), (b, _)| a.cmp(b));
+        json["MD5OfMessageAttributes"] = json!(attributes_digest(&chosen));
+        let written = chosen.into_iter().map(|(name, value)| {
+            let value = json!({ "DataType": data_type(name), "StringValue": value });
+            (name.to_string(), value)
+        });
+        json["MessageAttributes"] = Value::Object(written.collect());
+    }
+    json
+}
+
+/// Returns a message id that stays the same when the message is received again or moved to another queue.
+fn message_id(taken: &ReceivedMessage) -> String {
+    let held = &taken.held;
+    let known = format!("{} {}", held.sent_at, held.message.deduplication_id);
+    let digest = sha256(known.as_bytes());
+    let mut id = [0; 16];
+    id.copy_from_slice(&digest[..16]);
+    uuid::Builder::from_custom_bytes(id).into_uuid().to_string()
+}
+
+fn system_attributes(taken: &ReceivedMessage, asked: &[String], arn: &str) -> Map<String, Value> {
+    let (held, message) = (&taken.held, &taken.held.message);
+    let value = |name: &str| match name {
+        "ApproximateFirstReceiveTimestamp" => Some(taken.first_received.to_string()),
+        "ApproximateReceiveCount" => Some(held.receives.to_string()),
+        "DeadLetterQueueSourceArn" if taken.handle.queue == QueueId::Dead => Some(arn.to_owned()),
+        // In a dead-letter queue, the original message id replaces the deduplication id (SQS developer guide, "Using
+        // dead-letter queues").
+        "MessageDeduplicationId" if taken.handle.queue == QueueId::Dead => Some(message_id(taken)),
+        "MessageDeduplicationId" => Some(message.deduplication_id.clone()),
+        "MessageGroupId" => Some(message.group_id.clone()),
+        "SentTimestamp" => Some(taken.since.to_string()),
+        // Padded to 20 digits as in SQS, so that sequence numbers can be compared as strings.
+        "SequenceNumber" => Some(format!("{:020}", held.sequence)),
+        _ => None,
+    };
+    let chosen = SYSTEM.into_iter().filter(|name| {
+        asked
+            .iter()
+            .any(|asked| selects_all(asked) || asked == name)
+    });
+    let chosen = chosen.filter_map(|name| Some((name.to_owned(), json!(value(name)?))));
+    chosen.collect()
+}
+
+/// Returns whether the request selects an attribute: by `All` or a wildcard, by its name, or by a prefix written
+/// as `PREFIX.*`.
+fn is_asked(name: &str, asked: &[String]) -> bool {
+    asked.iter().any(|asked| {
+        selects_all(asked) || asked == name || {
+            let prefix = asked.strip_suffix(".*");
+            prefix.is_some_and(|prefix| name.starts_with(prefix))
+        }
+    })
+}
+
+/// Returns the MD5 digest of string attributes, which must be sorted by name (SQS developer guide, "Calculating the MD5
+/// message digest for message attributes").
+fn attributes_digest(sorted: &[&(Cow<'_, str>, String)]) -> String {
+    /// The transport type byte of a string value.
+    const STRING_VALUE: u8 = 1;
+    let mut digest = Md5::new();
+    let part = |digest: &mut Md5, bytes: &[u8]| {
+        let length = u32::try_from(bytes.len()).unwrap_or(u32::MAX);
+        digest.update(length.to_be_bytes());
+        digest.update(bytes);
+    };
+    for (name, value) in sorted {
+        part(&mut digest, name.as_bytes());
+        part(&mut digest, data_type(name).as_bytes());
+        digest.update([STRING_VALUE]);
+        part(&mut digest, value.as_bytes());
+    }
+    HEXLOWER.encode(&digest.finalize())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn attributes_are_chosen_by_name_and_by_beginning() {
+        let asked = |asked: &[&str]| {
+            let asked: Vec<String> = asked.iter().map(|name| (*name).to_owned()).collect();
+            ["ce-id", "hookgate"].map(|name| is_asked(name, &asked))
+        };
+        assert_eq!(asked(&[]), [false, false]);
+        assert_eq!(asked(&["All"]), [true, true]);
+        assert_eq!(asked(&[".*"]), [true, true]);
+        assert_eq!(asked(&["*"]), [true, true]);
+        assert_eq!(asked(&["ce-.*"]), [true, false]);
+        assert_eq!(asked(&["hookgate", "other"]), [false, true]);
+    }
+
+    #[test]
+    fn the_digest_is_that_of_the_documented_form() {
+        let one = ("a".into(), "bc".to_owned());
+        // The documented encoding, spelled out: md5(00000001 'a' 00000006 'String' 01 00000002 'bc').
+        let expected = md5_of(b"\0\0\0\x01a\0\0\0\x06String\x01\0\0\0\x02bc");
+        assert_eq!(attributes_digest(&[&one]), expected);
+    }
+
+    fn md5_of(bytes: &[u8]) -> String {
+        HEXLOWER.encode(&Md5::digest(bytes))
+    }
+}

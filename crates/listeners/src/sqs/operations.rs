@@ -1,0 +1,532 @@
+//! Implements the SQS operations. Each one validates its parameters against the limits of SQS, calls the queue, and
+//! formats the result as SQS does. Signatures and connections are handled elsewhere.
+
+use std::time::Duration;
+
+use hookgate_backend::queue::consume::{
+    Consume, HandleError, MOST_AT_ONCE, MoveStatus, MoveTask, QueueId, ReceiptHandle,
+    ReceiveRequest,
+};
+use hookgate_telemetry::Telemetry;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Map, Value, json};
+use tokio_util::sync::CancellationToken;
+
+use super::error::SqsError;
+use super::message;
+
+/// The placeholder for the AWS account id in queue URLs and ARNs.
+const ACCOUNT: &str = "000000000000";
+
+/// The maximum duration of a long poll, in seconds (SQS API reference, ReceiveMessage, `WaitTimeSeconds`).
+const MOST_WAIT: i64 = 20;
+
+/// The maximum visibility timeout, in seconds (SQS API reference, ReceiveMessage, `VisibilityTimeout`).
+const MOST_VISIBILITY: i64 = 43_200;
+
+/// The SQS operations that are denied, because only the gateway may send to the queues or configure them.
+const DENIED: [&str; 9] = [
+    "AddPermission",
+    "CreateQueue",
+    "DeleteQueue",
+    "RemovePermission",
+    "SendMessage",
+    "SendMessageBatch",
+    "SetQueueAttributes",
+    "TagQueue",
+    "UntagQueue",
+];
+
+/// The supported SQS operations.
+const SERVED: [&str; 14] = [
+    "CancelMessageMoveTask",
+    "ChangeMessageVisibility",
+    "ChangeMessageVisibilityBatch",
+    "DeleteMessage",
+    "DeleteMessageBatch",
+    "GetQueueAttributes",
+    "GetQueueUrl",
+    "ListDeadLetterSourceQueues",
+    "ListMessageMoveTasks",
+    "ListQueueTags",
+    "ListQueues",
+    "PurgeQueue",
+    "ReceiveMessage",
+    "StartMessageMoveTask",
+];
+
+/// Returns the metric label for an operation. Unrecognized names become `unknown`, so clients cannot create new labels.
+pub(super) fn known(operation: &str) -> &'static str {
+    let all = SERVED.iter().chain(&DENIED);
+    let known = all.copied().find(|known| *known == operation);
+    known.unwrap_or("unknown")
+}
+
+/// Returns a queue's URL at this endpoint.
+pub fn queue_url(endpoint: &str, queue: QueueId) -> String {
+    format!("{endpoint}/{ACCOUNT}/{}", queue.name())
+}
+
+/// The context of one authenticated SQS request.
+pub(super) struct SqsCall<'a, C> {
+    pub(super) queues: &'a C,
+    /// The scheme and host that queue URLs start with.
+    pub(super) base: String,
+    /// The region in the consumer's signature.
+    pub(super) region: String,
+    pub(super) telemetry: &'a Telemetry,
+    pub(super) stop: &'a CancellationToken,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct ReceiveInput {
+    queue_url: Option<String>,
+    #[serde(default)]
+    attribute_names: Vec<String>,
+    #[serde(default)]
+    message_system_attribute_names: Vec<String>,
+    #[serde(default)]
+    message_attribute_names: Vec<String>,
+    max_number_of_messages: Option<i64>,
+    visibility_timeout: Option<i64>,
+    wait_time_seconds: Option<i64>,
+    receive_request_attempt_id: Option<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct HandleInput {
+    queue_url: Option<String>,
+    receipt_handle: Option<String>,
+    visibility_timeout: Option<i64>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct BatchInput {
+    queue_url: Option<String>,
+    #[serde(default)]
+    entries: Vec<BatchEntry>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct BatchEntry {
+    #[serde(default)]
+    id: String,
+    #[serde(default)]
+    receipt_handle: String,
+    visibility_timeout: Option<i64>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct QueueInput {
+    queue_url: Option<String>,
+    queue_name: Option<String>,
+    queue_name_prefix: Option<String>,
+    #[serde(default)]
+    attribute_names: Vec<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct MoveInput {
+    source_arn: Option<String>,
+    destination_arn: Option<String>,
+    max_number_of_messages_per_second: Option<i64>,
+    task_handle: Option<String>,
+    max_results: Option<i64>,
+}
+
+fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, SqsError> {
+    serde_json::from_slice(body).map_err(|error| SqsError::malformed(error.to_string()))
+}
+
+/// Returns the queue named by the last segment of a queue URL.
+fn queue(url: Option<&str>) -> Result<QueueId, SqsError> {
+    let url = url.ok_or_else(|| SqsError::missing("QueueUrl"))?;
+    let name = url.rsplit('/').next().unwrap_or_default();
+    QueueId::named(name).ok_or_else(SqsError::no_queue)
+}
+
+fn bounded(
+    value: Option<i64>,
+    parameter: &str,
+    least: i64,
+    most: i64,
+) -> Result<Option<u64>, SqsError> {
+    let Some(value) = value else {
+        return Ok(None);
+    };
+    if !(least..=most).contains(&value) {
+        let reason = format!("Must be between {least} and {most}, if provided.");
+        return Err(SqsError::value(value, parameter, &reason));
+    }
+    Ok(u64::try_from(value).ok())
+}
+
+fn visibility(value: Option<i64>) -> Result<Option<Duration>, SqsError> {
+    let seconds = bounded(value, "VisibilityTimeout", 0, MOST_VISIBILITY)?;
+    Ok(seconds.map(Duration::from_secs))
+}
+
+/// Validates a `ReceiveRequestAttemptId`, which may have up to 128 characters (SQS API reference, ReceiveMessage). An
+/// empty id counts as absent.
+fn attempt(id: Option<String>) -> Result<Option<String>, SqsError> {
+    match id {
+        Some(id) if id.len() > 128 => Err(SqsError::value(
+            format_args!("of {} bytes", id.len()),
+            "ReceiveRequestAttemptId",
+            "It can be at most 128 characters long.",
+        )),
+        id => Ok(id.filter(|id| !id.is_empty())),
+    }
+}
+
+impl<C: Consume> SqsCall<'_, C> {
+    /// Runs an operation and returns the JSON body of its response.
+    pub(super) async fn answer(&self, operation: &str, body: &[u8]) -> Result<Value, SqsError> {
+        match operation {
+            "ReceiveMessage" => self.receive(parse(body)?).await,
+            "DeleteMessage" => self.one(parse(body)?, true).await,
+            "ChangeMessageVisibility" => self.one(parse(body)?, false).await,
+            "DeleteMessageBatch" => self.batch(parse(body)?, true).await,
+            "ChangeMessageVisibilityBatch" => self.batch(parse(body)?, false).await,
+            "GetQueueUrl" => self.url_of(&parse(body)?),
+            "GetQueueAttributes" => self.attributes(&parse(body)?),
+            "ListQueues" => Ok(self.list(&parse(body)?)),
+            "ListDeadLetterSourceQueues" => self.sources(&parse(body)?),
+            "PurgeQueue" => self.purge(&parse(body)?).await,
+            "StartMessageMoveTask" => self.start_move(&parse(body)?),
+            "ListMessageMoveTasks" => self.list_moves(&parse(body)?),
+            "CancelMessageMoveTask" => self.cancel_move(&parse(body)?),
+            "ListQueueTags" => Ok(json!({})),
+            denied if DENIED.contains(&denied) => Err(SqsError::denied(denied)),
+            _ => Err(SqsError::unknown_operation()),
+        }
+    }
+
+    fn url(&self, queue: QueueId) -> String {
+        queue_url(&self.base, queue)
+    }
+
+    fn arn(&self, queue: QueueId) -> String {
+        format!("arn:aws:sqs:{}:{ACCOUNT}:{}", self.region, queue.name())
+    }
+
+    async fn receive(&self, input: ReceiveInput) -> Result<Value, SqsError> {
+        let queue = queue(input.queue_url.as_deref())?;
+        let most = i64::try_from(MOST_AT_ONCE).unwrap_or(1);
+        let max = bounded(input.max_number_of_messages, "MaxNumberOfMessages", 1, most)?;
+        let wait = bounded(input.wait_time_seconds, "WaitTimeSeconds", 0, MOST_WAIT)?;
+        let hidden = visibility(input.visibility_timeout)?;
+        let mut system = input.message_system_attribute_names;
+        system.extend(input.attribute_names);
+        let asked = ReceiveRequest {
+            capacity: None,
+            max: max.and_then(|max| usize::try_from(max).ok()).unwrap_or(1),
+            visibility: hidden.unwrap_or(self.queues.policy().visibility),
+            wait: Duration::from_secs(wait.unwrap_or(0)),
+            attempt: attempt(input.receive_request_attempt_id)?,
+            stop: self.stop.clone(),
+        };
+        let waiting = self.telemetry.consumer_waits();
+        let taken = self.queues.receive(queue, &asked).await?;
+        drop(waiting);
+        if taken.is_empty() {
+            return Ok(json!({}));
+        }
+        let arn = self.arn(QueueId::Events);
+        let names = &input.message_attribute_names;
+        let messages = taken.iter();
+        let messages = messages.map(|taken| message::write(taken, &system, names, &arn));
+        Ok(json!({ "Messages": messages.collect::<Vec<_>>() }))
+    }
+
+    /// Deletes one message, or changes its visibility.
+    async fn one(&self, input: HandleInput, deletes: bool) -> Result<Value, SqsError> {
+        let queue = queue(input.queue_url.as_deref())?;
+        let text = input.receipt_handle;
+        let text = text.ok_or_else(|| SqsError::missing("ReceiptHandle"))?;
+        let hidden = visibility(input.visibility_timeout)?;
+        if !deletes && hidden.is_none() {
+            return Err(SqsError::missing("VisibilityTimeout"));
+        }
+        let handle = ReceiptHandle::parse(&text, queue).ok_or_else(SqsError::no_handle)?;
+        let done = if deletes {
+            self.queues.delete(queue, vec![handle]).await?
+        } else {
+            let hidden = vec![(handle, hidden.unwrap_or_default())];
+            self.queues.hide(queue, hidden).await?
+        };
+        match done.first() {
+            Some(Err(error)) => Err(SqsError::handle(*error, &text, deletes)),
+            _ => Ok(json!({})),
+        }
+    }
+
+    /// Deletes up to ten messages, or changes their visibility. Each entry succeeds or fails separately.
+    async fn batch(&self, input: BatchInput, deletes: bool) -> Result<Value, SqsError> {
+        let queue = queue(input.queue_url.as_deref())?;
+        check_entries(&input.entries, deletes)?;
+        let mut outcomes = Vec::new();
+        let (mut handles, mut places) = (Vec::new(), Vec::new());
+        for (place, entry) in input.entries.iter().enumerate() {
+            let read = || {
+                let hidden = visibility(entry.visibility_timeout)?;
+                if !deletes && hidden.is_none() {
+                    return Err(SqsError::missing("VisibilityTimeout"));
+                }
+                let handle = ReceiptHandle::parse(&entry.receipt_handle, queue);
+                let handle = handle.ok_or_else(SqsError::no_handle)?;
+                Ok((handle, hidden.unwrap_or_default()))
+            };
+            match read() {
+                Ok(handle) => {
+                    handles.push(handle);
+                    places.push(place);
+                    outcomes.push(Ok(()));
+                }
+                Err(refusal) => outcomes.push(Err(refusal)),
+            }
+        }
+        let done = match handles.is_empty() {
+            true => Vec::new(),
+            false if deletes => {
+                let handles = handles.into_iter().map(|(handle, _)| handle).collect();
+                self.queues.delete(queue, handles).await?
+            }
+            false => self.queues.hide(queue, handles).await?,
+        };
+        for (place, done) in places.into_iter().zip(done) {
+            let handle = &input.entries[place].receipt_handle;
+            let refuse = |error: HandleError| SqsError::handle(error, handle, deletes);
+            outcomes[place] = done.map_err(refuse);
+        }
+        let (mut successful, mut failed) = (Vec::new(), Vec::new());
+        for (entry, outcome) in input.entries.iter().zip(outcomes) {
+            match outcome {
+                Ok(()) => successful.push(json!({ "Id": entry.id })),
+                Err(refusal) => failed.push(json!({
+                    "Id": entry.id,
+                    "Code": refusal.code,
+                    "Message": refusal.message,
+                    "SenderFault": refusal.is_sender,
+                })),
+            }
+        }
+        Ok(json!({ "Successful": successful, "Failed": failed }))
+    }
+
+    fn url_of(&self, input: &QueueInput) -> Result<Value, SqsError> {
+        let name = input.queue_name.as_deref();
+        let name = name.ok_or_else(|| SqsError::missing("QueueName"))?;
+        let queue = QueueId::named(name).ok_or_else(SqsError::no_queue)?;
+        Ok(json!({ "QueueUrl": self.url(queue) }))
+    }
+
+    fn list(&self, input: &QueueInput) -> Value {
+        let prefix = input.queue_name_prefix.as_deref().unwrap_or_default();
+        let named = QueueId::ALL.into_iter();
+        let named = named.filter(|queue| queue.name().starts_with(prefix));
+        let urls: Vec<String> = named.map(|queue| self.url(queue)).collect();
+        match urls.is_empty() {
+            true => json!({}),
+            false => json!({ "QueueUrls": urls }),
+        }
+    }
+
+    fn sources(&self, input: &QueueInput) -> Result<Value, SqsError> {
+        let urls: Vec<String> = match queue(input.queue_url.as_deref())? {
+            QueueId::Dead => vec![self.url(QueueId::Events)],
+            QueueId::Events => Vec::new(),
+        };
+        Ok(json!({ "queueUrls": urls }))
+    }
+
+    fn attributes(&self, input: &QueueInput) -> Result<Value, SqsError> {
+        let queue = queue(input.queue_url.as_deref())?;
+        let all = self.all_attributes(queue);
+        let mut chosen = Map::new();
+        for name in &input.attribute_names {
+            if message::selects_all(name) {
+                chosen.clone_from(&all);
+                continue;
+            }
+            match all.get(name) {
+                Some(value) => drop(chosen.insert(name.clone(), value.clone())),
+                // SQS also omits a valid attribute that the queue does not have.
+                None if OTHER_ATTRIBUTES.contains(&name.as_str()) => {}
+                None => return Err(SqsError::attribute(name)),
+            }
+        }
+        Ok(match chosen.is_empty() {
+            true => json!({}),
+            false => json!({ "Attributes": chosen }),
+        })
+    }
+
+    fn all_attributes(&self, queue: QueueId) -> Map<String, Value> {
+        let (state, policy) = (self.queues.state(queue), self.queues.policy());
+        let depth = state.depth;
+        let mut all = Map::new();
+        let mut set = |name: &str, value: String| drop(all.insert(name.to_owned(), value.into()));
+        set("QueueArn", self.arn(queue));
+        set("ApproximateNumberOfMessages", depth.visible.to_string());
+        set(
+            "ApproximateNumberOfMessagesNotVisible",
+            depth.in_flight.to_string(),
+        );
+        set(
+            "ApproximateNumberOfMessagesDelayed",
+            depth.delayed.to_string(),
+        );
+        set("VisibilityTimeout", policy.visibility.as_secs().to_string());
+        set(
+            "MessageRetentionPeriod",
+            policy.kept(queue).as_secs().to_string(),
+        );
+        set(
+            "MaximumMessageSize",
+            hookgate_backend::delivery::MAX_MESSAGE.to_string(),
+        );
+        set("ReceiveMessageWaitTimeSeconds", "0".into());
+        set("DelaySeconds", "0".into());
+        set("FifoQueue", "true".into());
+        set("ContentBasedDeduplication", "false".into());
+        set("DeduplicationScope", "queue".into());
+        set("FifoThroughputLimit", "perQueue".into());
+        set("SqsManagedSseEnabled", "false".into());
+        if queue == QueueId::Events {
+            let redrive = json!({
+                "deadLetterTargetArn": self.arn(QueueId::Dead),
+                "maxReceiveCount": policy.max_receives,
+            });
+            set("RedrivePolicy", redrive.to_string());
+        }
+        all
+    }
+
+    async fn purge(&self, input: &QueueInput) -> Result<Value, SqsError> {
+        let queue = queue(input.queue_url.as_deref())?;
+        match self.queues.purge(queue).await? {
+            true => Ok(json!({})),
+            false => Err(SqsError::purged(queue)),
+        }
+    }
+
+    fn start_move(&self, input: &MoveInput) -> Result<Value, SqsError> {
+        dead_letters(input)?;
+        if let Some(to) = &input.destination_arn
+            && named(to) != Some(QueueId::Events)
+        {
+            let what = "Dead letters of this queue can only be moved to events.fifo.";
+            return Err(SqsError::unsupported(what));
+        }
+        let rate = input.max_number_of_messages_per_second;
+        let rate = bounded(rate, "MaxNumberOfMessagesPerSecond", 1, 500)?;
+        let rate = rate.and_then(|rate| u32::try_from(rate).ok());
+        match self.queues.start_move(rate) {
+            Some(handle) => Ok(json!({ "TaskHandle": handle })),
+            None => Err(SqsError::unsupported(
+                "There is already a task running. Only one active task is allowed for a source queue arn at a given \
+                 time.",
+            )),
+        }
+    }
+
+    fn list_moves(&self, input: &MoveInput) -> Result<Value, SqsError> {
+        dead_letters(input)?;
+        let most = bounded(input.max_results, "MaxResults", 1, 10)?.unwrap_or(1);
+        let most = usize::try_from(most).unwrap_or(1);
+        let moves = self.queues.moves();
+        let shown = moves.iter().take(most).map(|task| self.moving(task));
+        Ok(json!({ "Results": shown.collect::<Vec<_>>() }))
+    }
+
+    fn moving(&self, task: &MoveTask) -> Value {
+        let mut shown = json!({
+            "Status": match task.state {
+                MoveStatus::Running => "RUNNING",
+                MoveStatus::Completed => "COMPLETED",
+                MoveStatus::Cancelled => "CANCELLED",
+                MoveStatus::Failed => "FAILED",
+            },
+            "SourceArn": self.arn(QueueId::Dead),
+            "DestinationArn": self.arn(QueueId::Events),
+            "MaxNumberOfMessagesPerSecond": task.per_second,
+            "ApproximateNumberOfMessagesMoved": task.moved,
+            "ApproximateNumberOfMessagesToMove": task.to_move,
+            "StartedTimestamp": task.started_at,
+        });
+        if task.state == MoveStatus::Running {
+            shown["TaskHandle"] = json!(task.handle);
+        }
+        shown
+    }
+
+    fn cancel_move(&self, input: &MoveInput) -> Result<Value, SqsError> {
+        let handle = input.task_handle.as_deref();
+        let handle = handle.ok_or_else(|| SqsError::missing("TaskHandle"))?;
+        let moved = self.queues.cancel_move(handle);
+        let moved = moved.ok_or_else(|| SqsError::no_resource("Task does not exist."))?;
+        Ok(json!({ "ApproximateNumberOfMessagesMoved": moved }))
+    }
+}
+
+/// Valid SQS queue attributes that an embedded queue may not have.
+const OTHER_ATTRIBUTES: [&str; 7] = [
+    "CreatedTimestamp",
+    "KmsDataKeyReusePeriodSeconds",
+    "KmsMasterKeyId",
+    "LastModifiedTimestamp",
+    "Policy",
+    "RedriveAllowPolicy",
+    "RedrivePolicy",
+];
+
+fn named(arn: &str) -> Option<QueueId> {
+    QueueId::named(arn.rsplit(':').next()?)
+}
+
+/// Checks that `SourceArn` names the dead-letter queue, which is the only queue that messages can be moved from.
+fn dead_letters(input: &MoveInput) -> Result<(), SqsError> {
+    let arn = input.source_arn.as_deref();
+    let arn = arn.ok_or_else(|| SqsError::missing("SourceArn"))?;
+    match named(arn) {
+        Some(QueueId::Dead) => Ok(()),
+        Some(QueueId::Events) => Err(SqsError::value(
+            arn,
+            "SourceArn",
+            "Source queue must be configured as a Dead Letter Queue.",
+        )),
+        None => Err(SqsError::no_resource(
+            "The resource that you specified for the SourceArn parameter doesn't exist.",
+        )),
+    }
+}
+
+fn check_entries(entries: &[BatchEntry], deletes: bool) -> Result<(), SqsError> {
+    if entries.is_empty() {
+        return Err(SqsError::empty_batch(match deletes {
+            true => "DeleteMessageBatchRequestEntry",
+            false => "ChangeMessageVisibilityBatchRequestEntry",
+        }));
+    }
+    if entries.len() > MOST_AT_ONCE {
+        return Err(SqsError::too_many(entries.len()));
+    }
+    let of_id = |b: u8| b.is_ascii_alphanumeric() || b == b'-' || b == b'_';
+    for (n, entry) in entries.iter().enumerate() {
+        if entry.id.is_empty() || entry.id.len() > 80 || !entry.id.bytes().all(of_id) {
+            return Err(SqsError::entry_id());
+        }
+        if entries[..n].iter().any(|before| before.id == entry.id) {
+            return Err(SqsError::repeated(&entry.id));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,200 @@
+//! Tests that the admin listener rejects requests from web pages, including by DNS rebinding, and requests without the
+//! token.
+
+use hookgate_backend::store::{
+    Claim, ClaimRequest, ClaimResult, ClaimStore as _, ClaimToken, ContentDigests,
+};
+use hookgate_process::admin::{AdminAccess, AdminToken};
+
+use super::*;
+use crate::admin::{AdminHandler, FORGET_HEADER};
+
+const TOKEN: &str = "0123456789abcdef-of-the-tests";
+
+/// The admin listener of a new gateway whose claim store contains one claim.
+struct Operators {
+    address: SocketAddr,
+    rig: TestServer,
+    _stop: oneshot::Sender<()>,
+}
+
+async fn operators(access: AdminAccess) -> Operators {
+    let rig = rig(limits()).await;
+    let request = ClaimRequest {
+        key: "claimed".into(),
+        token: ClaimToken::new(),
+        lease: Duration::from_secs(4),
+        group: String::new(),
+        queue: String::new(),
+        content: ContentDigests::default(),
+        any_content: false,
+        ttl: Duration::from_secs(60),
+        take_over: None,
+    };
+    let claimed = rig.gateway.backend.store.claim(&request).await.unwrap();
+    assert!(matches!(claimed, ClaimResult::Owner(_)));
+    let listener = listen("127.0.0.1:0".parse().unwrap(), "admin.listen")
+        .await
+        .unwrap();
+    let address = listener.local_addr().unwrap();
+    let admin = AdminHandler::new(Arc::clone(&rig.gateway), Arc::default(), access);
+    let (stop, stopped) = oneshot::channel::<()>();
+    let telemetry = Arc::clone(&rig.gateway.telemetry);
+    tokio::spawn(serve(
+        listener,
+        None,
+        Arc::new(admin),
+        limits(),
+        telemetry,
+        async {
+            let _ = stopped.await;
+        },
+    ));
+    Operators {
+        address,
+        rig,
+        _stop: stop,
+    }
+}
+
+impl Operators {
+    async fn ask(&self, head: &str) -> String {
+        let mut stream = TcpStream::connect(self.address).await.unwrap();
+        let request = format!("{head}\r\nconnection: close\r\n\r\n");
+        stream.write_all(request.as_bytes()).await.unwrap();
+        read_all(&mut stream).await
+    }
+
+    async fn claim(&self) -> Option<Claim> {
+        self.rig
+            .gateway
+            .backend
+            .store
+            .look("claimed")
+            .await
+            .unwrap()
+    }
+}
+
+#[tokio::test]
+async fn a_rebinding_page_reads_no_event_and_forgets_no_claim() {
+    let operators = operators(AdminAccess::default()).await;
+    let own = operators.address;
+    let before = format!("{:?}", operators.claim().await.unwrap());
+    let forget =
+        format!("POST /claims/claimed HTTP/1.1\r\ncontent-length: 0\r\n{FORGET_HEADER}: yes");
+    let get = "GET /events HTTP/1.1".to_owned();
+    let rejects = ["GET /rejects HTTP/1.1", "GET /rejects/an-id HTTP/1.1"].map(str::to_owned);
+    for asked in [&get, &forget].into_iter().chain(&rejects) {
+        for from in [
+            "host: evil.example".to_owned(),
+            format!("host: evil.example:{}", own.port()),
+            format!("host: {own}\r\nhost: evil.example"),
+            format!("host: {own}\r\norigin: http://evil.example"),
+            format!("host: {own}\r\norigin: http://{own}"),
+            format!("host: {own}\r\norigin: null"),
+            "host: 127.0.0.1.evil.example".to_owned(),
+            "host: localhost.evil.example".to_owned(),
+            "host: evil@127.0.0.1.example".to_owned(),
+            "host: ".to_owned(),
+        ] {
+            let answer = operators.ask(&format!("{asked}\r\n{from}")).await;
+            // hyper rejects invalid HTTP with 400 before the handler sees the request.
+            assert!(
+                ["403", "400"].contains(&status(&answer)),
+                "{from}: {answer}"
+            );
+        }
+    }
+    let answer = operators.ask(&format!("{get}\r\nhost: evil.example")).await;
+    assert!(content(&answer).contains("`admin.hosts`"), "{answer}");
+    let answer = operators
+        .ask("GET http://evil.example/events HTTP/1.1\r\nhost: 127.0.0.1")
+        .await;
+    assert_eq!(status(&answer), "403", "{answer}");
+    assert_eq!(format!("{:?}", operators.claim().await.unwrap()), before);
+    // The same request succeeds with an allowed host.
+    let answer = operators.ask(&format!("{get}\r\nhost: {own}")).await;
+    assert_eq!(status(&answer), "200", "{answer}");
+}
+
+#[tokio::test]
+async fn addresses_localhost_and_configured_names_are_answered() {
+    let operators = operators(AdminAccess {
+        hosts: vec!["Admin.internal".into()],
+        token: None,
+    })
+    .await;
+    for host in [
+        "127.0.0.1",
+        "10.1.2.3:8081",
+        "[::1]:8081",
+        "localhost:8081",
+        "LOCALHOST",
+        "admin.internal:8081",
+    ] {
+        let answer = operators
+            .ask(&format!("GET /events HTTP/1.1\r\nhost: {host}"))
+            .await;
+        assert_eq!(status(&answer), "200", "{host}: {answer}");
+    }
+    // A health check may omit the `Host` header.
+    let answer = operators.ask("GET /readyz HTTP/1.0").await;
+    assert_eq!(status(&answer), "503", "{answer}");
+}
+
+#[tokio::test]
+async fn without_the_token_nothing_is_told_but_life_and_readiness() {
+    let key = AdminToken::new(TOKEN.as_bytes()).unwrap();
+    let operators = operators(AdminAccess {
+        hosts: Vec::new(),
+        token: Some(key),
+    })
+    .await;
+    let ask = async |target: &str, with: &str| {
+        let head = format!("{target} HTTP/1.1\r\nhost: localhost{with}");
+        operators.ask(&head).await
+    };
+    let right = format!("\r\nauthorization: Bearer {TOKEN}");
+    let wrong = ["", "\r\nauthorization: Bearer ", "\r\nauthorization: é"];
+    let others = [
+        format!("\r\nauthorization: {TOKEN}"),
+        format!("\r\nauthorization: Basic {TOKEN}"),
+        format!("\r\nauthorization: Bearer {TOKEN}x"),
+        format!("\r\nauthorization: Bearer {}", &TOKEN[1..]),
+    ];
+    let forget = format!(
+        "POST /claims/claimed HTTP/1.1\r\ncontent-length: 0\r\n{FORGET_HEADER}: yes\r\nhost: localhost"
+    );
+    for wrong in wrong.into_iter().chain(others.iter().map(String::as_str)) {
+        for target in [
+            "GET /events",
+            "GET /rejects",
+            "GET /metrics",
+            "GET /claims/claimed",
+            "GET /x",
+        ] {
+            let answer = ask(target, wrong).await;
+            assert_eq!(status(&answer), "401", "{target} {wrong}: {answer}");
+            assert!(answer.contains("www-authenticate: Bearer"), "{answer}");
+        }
+        let answer = operators.ask(&format!("{forget}{wrong}")).await;
+        assert_eq!(status(&answer), "401", "{answer}");
+        assert_eq!(
+            content(&ask("GET /readyz", wrong).await),
+            r#"{"ready":false}"#
+        );
+        assert_eq!(content(&ask("GET /healthz", wrong).await), "ok\n");
+    }
+    assert!(operators.claim().await.is_some());
+    assert_eq!(status(&ask("GET /events", &right).await), "200");
+    assert!(ask("GET /readyz", &right).await.contains("troubles"));
+    let (told, _) = client::get_as(
+        Some(&AdminToken::new(TOKEN.as_bytes()).unwrap()),
+        operators.address,
+        "/metrics",
+    )
+    .await
+    .unwrap();
+    assert_eq!(told, http::StatusCode::OK);
+}

@@ -1,0 +1,179 @@
+//! Tests providers that disconnect while their event is being processed and duplicate deliveries are waiting for it.
+//! However and whenever the provider disconnects, the event must be queued once and every duplicate must get a
+//! response.
+
+use hookgate_backend::delivery::Message;
+use hookgate_backend::queue::{Browse, EventQueue, QueueError, SendResult};
+use hookgate_backend::store::{
+    Claim, ClaimRequest, ClaimResult, ClaimStore, ClaimToken, Release, ReopenRequest, Replication,
+    Settlement, StoreError,
+};
+use hookgate_process::clock::Deadline;
+use tokio::sync::Semaphore;
+
+use super::*;
+
+const FOLLOWERS: usize = 31;
+
+/// The step at which processing pauses until the test lets it continue.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Gate {
+    BeforeClaim,
+    AfterClaim,
+    BeforeSend,
+    AfterSend,
+    BeforeSettle,
+}
+
+/// An in-memory store and queue that pause at one [`Gate`].
+struct Gated {
+    pair: MemoryPair,
+    gate: Gate,
+    reached: Semaphore,
+    opened: Semaphore,
+}
+
+impl Gated {
+    async fn pass(&self, here: Gate) {
+        if here == self.gate {
+            self.reached.add_permits(1);
+            // The test opens the gate for all callers by closing this semaphore.
+            let _ = self.opened.acquire().await;
+        }
+    }
+}
+
+impl ClaimStore for Gated {
+    async fn claim(&self, request: &ClaimRequest) -> Result<ClaimResult, StoreError> {
+        self.pass(Gate::BeforeClaim).await;
+        let claimed = self.pair.store.claim(request).await;
+        self.pass(Gate::AfterClaim).await;
+        claimed
+    }
+
+    async fn settle(&self, settlement: &Settlement) -> Result<Replication, StoreError> {
+        self.pass(Gate::BeforeSettle).await;
+        self.pair.store.settle(settlement).await
+    }
+
+    async fn release(&self, key: &str, token: ClaimToken, how: Release) -> Result<(), StoreError> {
+        self.pair.store.release(key, token, how).await
+    }
+
+    async fn forget(&self, key: &str, asked: &ReopenRequest) -> Result<bool, StoreError> {
+        self.pair.store.forget(key, asked).await
+    }
+
+    async fn look(&self, key: &str) -> Result<Option<Claim>, StoreError> {
+        self.pair.store.look(key).await
+    }
+}
+
+impl EventQueue for Gated {
+    async fn send(&self, message: &Message, lease: &Deadline) -> Result<SendResult, QueueError> {
+        self.pass(Gate::BeforeSend).await;
+        let sent = self.pair.queue.send(message, lease).await;
+        self.pass(Gate::AfterSend).await;
+        sent
+    }
+
+    fn name(&self) -> &'static str {
+        "gated"
+    }
+}
+
+impl Backend for Gated {
+    type Store = Self;
+    type Queue = Self;
+    type Atomic = Infallible;
+
+    fn store(&self) -> &Self {
+        self
+    }
+
+    fn queue(&self) -> &Self {
+        self
+    }
+
+    fn browse(&self) -> Option<&dyn Browse> {
+        self.pair.browse()
+    }
+}
+
+async fn gated(gate: Gate) -> TestServer<Gated> {
+    let roomy = ConnectionLimits {
+        memory_budget: 1 << 20,
+        ..limits()
+    };
+    rig_on(roomy, None, |clock| Gated {
+        pair: MemoryPair::new(clock, Duration::from_secs(300)),
+        gate,
+        reached: Semaphore::new(0),
+        opened: Semaphore::new(0),
+    })
+    .await
+}
+
+const REQUEST: &[u8] =
+    b"POST /in/t/s HTTP/1.1\r\nhost: x\r\nconnection: close\r\ncontent-length: 2\r\n\r\n{}";
+
+/// The way in which a provider disconnects.
+#[derive(Debug, Clone, Copy)]
+enum Hangup {
+    Fin,
+    Rst,
+    RstStream,
+}
+
+/// Sends a delivery, and disconnects when its processing has reached the gate.
+async fn deliver_and_hang_up(rig: &TestServer<Gated>, how: Hangup) {
+    let mut stream = TcpStream::connect(rig.address).await.unwrap();
+    let reached = &rig.gateway.backend.reached;
+    if let Hangup::RstStream = how {
+        let handshake =
+            hyper::client::conn::http2::handshake(TokioExecutor::new(), TokioIo::new(stream));
+        let (mut sender, connection) = handshake.await.unwrap();
+        tokio::spawn(connection);
+        let body = http_body_util::Full::new(bytes::Bytes::from_static(b"{}"));
+        let request = Request::post("http://x/in/t/s").body(body).unwrap();
+        let answer = tokio::spawn(sender.send_request(request));
+        reached.acquire().await.unwrap().forget();
+        // Dropping the response future resets the stream but keeps the connection open.
+        answer.abort();
+        let _ = answer.await;
+        return;
+    }
+    stream.write_all(REQUEST).await.unwrap();
+    reached.acquire().await.unwrap().forget();
+    if let Hangup::Rst = how {
+        stream.set_zero_linger().unwrap();
+    }
+    drop(stream);
+}
+
+#[tokio::test]
+async fn a_leader_that_hangs_up_at_any_step_in_any_way_leaves_its_event_and_its_followers_alone() {
+    use Gate::{AfterClaim, AfterSend, BeforeClaim, BeforeSend, BeforeSettle};
+    for gate in [BeforeClaim, AfterClaim, BeforeSend, AfterSend, BeforeSettle] {
+        for how in [Hangup::Fin, Hangup::Rst, Hangup::RstStream] {
+            let rig = Arc::new(gated(gate).await);
+            deliver_and_hang_up(&rig, how).await;
+            let followers: Vec<_> = (0..FOLLOWERS)
+                .map(|_| {
+                    let rig = Arc::clone(&rig);
+                    tokio::spawn(async move { rig.exchange(REQUEST).await })
+                })
+                .collect();
+            while rig.plugin.asked().len() <= FOLLOWERS {
+                tokio::task::yield_now().await;
+            }
+            rig.gateway.backend.opened.close();
+            for follower in followers {
+                let answer = follower.await.unwrap();
+                assert_eq!(status(&answer), "200", "{gate:?} {how:?}: {answer}");
+            }
+            assert!(rig.gateway.drain(Duration::from_secs(30)).await);
+            assert_eq!(rig.messages(), 1, "{gate:?} {how:?}");
+        }
+    }
+}

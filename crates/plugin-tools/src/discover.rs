@@ -1,0 +1,391 @@
+//! Derives a preset (options for a generic plugin) from one captured request and its secret, by trying common signature
+//! schemes until one matches.
+//!
+//! The preset's signature settings are never guessed: they are confirmed by computing the signature. The locations of
+//! the event id and type are only suggestions. The preset makes no claim about what retries keep, because one request
+//! cannot show that.
+
+mod captured;
+mod preset;
+
+pub use captured::{CapturedError, CapturedRequest};
+use hookgate_plugin_host::crypto::{self, Hash, Key, Mac, MessagePart};
+use hookgate_plugin_host::encoding::Encoding;
+pub use preset::write;
+
+use super::SECRET_FORMS;
+
+/// Separators that providers put between the parts of a signed message.
+const BETWEEN: [&str; 10] = [".", "", ":", "\n", "|", "-", "_", "+", ",", "&"];
+
+const ENCODINGS: [(Encoding, &str); 3] = [
+    (Encoding::Hex, "hex"),
+    (Encoding::Base64, "base64"),
+    (Encoding::Base64Url, "base64-url"),
+];
+
+/// How a request is authenticated.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Proof {
+    /// A MAC in a header or query parameter.
+    Signature(MacScheme),
+    /// The secret itself, sent as a token.
+    Token {
+        /// The token's location, in the syntax of the `token` plugin.
+        locator: String,
+        /// The text before the token, such as `Bearer `.
+        prefix: String,
+    },
+}
+
+/// How a MAC is computed and where it is sent, expressed as options of the `hmac` plugin.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct MacScheme {
+    /// The header that holds the signature, or `query:NAME`.
+    pub header: String,
+    /// The signature's format in that header or parameter.
+    pub written: SignatureCandidate,
+    /// The name of the MAC algorithm.
+    pub algorithm: &'static str,
+    /// The name of the key format.
+    pub form: &'static str,
+    /// The template of the signed message, such as `{timestamp}.{body}`.
+    pub signed: String,
+    /// The timestamp, if the signed message includes one.
+    pub time: Option<TimestampCandidate>,
+}
+
+/// A string in a header or query parameter that may be a signature.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SignatureCandidate {
+    /// The encoded signature.
+    pub text: String,
+    /// The name of the signature's encoding.
+    pub encoding: &'static str,
+    /// The text before the signature, such as `sha256=`.
+    pub prefix: String,
+    /// The separator between elements, if the header is a list.
+    pub separator: Option<char>,
+}
+
+/// A string that may be the signed timestamp.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TimestampCandidate {
+    /// The timestamp as it appears in the request.
+    pub text: String,
+    /// The timestamp's location, such as `header:X-Time`.
+    pub locator: String,
+    /// The timestamp's format: `s`, `ms`, `rfc3339` or `http-date`.
+    pub unit: &'static str,
+}
+
+/// One part of a signed message: its notation in the `signed` option, and its bytes.
+#[derive(Clone)]
+struct SignedPart<'a> {
+    written: String,
+    piece: MessagePart<'a>,
+}
+
+impl<'a> SignedPart<'a> {
+    fn new(written: impl Into<String>, bytes: &'a [u8]) -> Self {
+        Self {
+            written: written.into(),
+            piece: MessagePart::Bytes(bytes),
+        }
+    }
+}
+
+/// Determines how `secret` authenticates the request. Returns `None` if none of the tried schemes matches.
+pub fn find(request: &CapturedRequest, secret: &[u8]) -> Option<Proof> {
+    let parameters = request.parameters();
+    let signature = request
+        .headers
+        .iter()
+        .chain(&parameters)
+        .find_map(|(name, value)| {
+            let texts = written(value);
+            texts
+                .into_iter()
+                .find_map(|(text, bytes)| scheme(request, secret, name, &text, &bytes))
+        });
+    signature
+        .map(Proof::Signature)
+        .or_else(|| token(request, secret))
+}
+
+/// Returns all substrings of a header value that may be a signature, each with its decoded bytes.
+fn written(value: &str) -> Vec<(SignatureCandidate, Vec<u8>)> {
+    let lists = [',', ';', ' '].into_iter().filter(|c| value.contains(*c));
+    let lists = lists.flat_map(|c| value.split(c).map(move |one| (Some(c), one.trim())));
+    let elements = std::iter::once((None, value)).chain(lists);
+    let mut found = Vec::new();
+    for (separator, element) in elements {
+        let cuts = ['=', ',', ' ', ':']
+            .into_iter()
+            .filter_map(|c| element.find(c));
+        for cut in std::iter::once(0).chain(cuts.map(|at| at + 1)) {
+            let (prefix, text) = element.split_at(cut);
+            for (encoding, name) in ENCODINGS {
+                let bytes = encoding.decode(text.as_bytes());
+                if let Some(bytes) = bytes.filter(|bytes| macs(bytes.len()).is_some()) {
+                    let written = SignatureCandidate {
+                        text: text.to_owned(),
+                        encoding: name,
+                        prefix: prefix.to_owned(),
+                        separator,
+                    };
+                    found.push((written, bytes));
+                }
+            }
+        }
+    }
+    found
+}
+
+/// A MAC algorithm and its name in the `hmac` plugin.
+type NamedAlgorithm = (Mac, &'static str);
+
+/// Returns the HMAC, and the plain digest if one is supported, whose output has `length` bytes.
+fn macs(length: usize) -> Option<(NamedAlgorithm, Option<NamedAlgorithm>)> {
+    let (hash, hmac, plain) = match length {
+        16 => return Some(((Mac::HmacMd5, "hmac-md5"), None)),
+        20 => (Hash::Sha1, "hmac-sha1", Some("sha1")),
+        32 => (Hash::Sha256, "hmac-sha256", Some("sha256")),
+        48 => (Hash::Sha384, "hmac-sha384", None),
+        64 => (Hash::Sha512, "hmac-sha512", Some("sha512")),
+        _ => return None,
+    };
+    let plain = plain.map(|name| (Mac::Plain(hash), name));
+    Some(((Mac::Hmac(hash), hmac), plain))
+}
+
+fn scheme(
+    request: &CapturedRequest,
+    secret: &[u8],
+    header: &str,
+    written: &SignatureCandidate,
+    signature: &[u8],
+) -> Option<MacScheme> {
+    let ((hmac, hmac_name), plain) = macs(signature.len())?;
+    let keys = SECRET_FORMS.into_iter().filter_map(|(form, name)| {
+        let key = Key::decode(form, secret, true).ok()?;
+        Some((key, name))
+    });
+    let keys: Vec<_> = keys.collect();
+    let times = times(request, header, written);
+    let made = |algorithm,
+                form: &'static str,
+                parts: &[SignedPart<'_>],
+                time: Option<&TimestampCandidate>| MacScheme {
+        header: header.to_owned(),
+        written: written.clone(),
+        algorithm,
+        form,
+        signed: parts.iter().map(|part| part.written.as_str()).collect(),
+        time: time.cloned(),
+    };
+    let fits = |mac, key: &Key, parts: &[SignedPart<'_>]| {
+        let pieces: Vec<_> = parts.iter().map(|part| part.piece).collect();
+        crypto::sign(mac, key, &pieces) == signature
+    };
+    let digest = data_encoding::HEXLOWER.encode(&crypto::sha256(&request.body));
+    let bodies = [
+        SignedPart::new("{body}", &request.body),
+        SignedPart::new("{body-sha256}", digest.as_bytes()),
+    ];
+    // Try timestamps first, so that a signed timestamp is reported as `{timestamp}` and not as an ordinary header.
+    for time in times.iter().map(Some).chain([None]) {
+        for body in &bodies {
+            for parts in messages(request, header, body, time) {
+                for (key, form) in &keys {
+                    if fits(hmac, key, &parts) {
+                        return Some(made(hmac_name, form, &parts, time));
+                    }
+                }
+            }
+            let Some((plain, plain_name)) = plain else {
+                continue;
+            };
+            for parts in with_secret(body, time) {
+                for (key, form) in &keys {
+                    if fits(plain, key, &parts) {
+                        return Some(made(plain_name, form, &parts, time));
+                    }
+                }
+            }
+        }
+    }
+    None
+}
+
+/// Returns the candidate messages for an HMAC: the body, preceded or followed by the timestamp, a header, or the method
+/// and target.
+fn messages<'a>(
+    request: &'a CapturedRequest,
+    header: &str,
+    body: &SignedPart<'a>,
+    time: Option<&'a TimestampCandidate>,
+) -> Vec<Vec<SignedPart<'a>>> {
+    let time = time.map(|time| SignedPart::new("{timestamp}", time.text.as_bytes()));
+    let others = request.headers.iter().filter(|(name, value)| {
+        !is_common(name) && !name.eq_ignore_ascii_case(header) && value.len() <= 256
+    });
+    let others = others.map(|(name, value)| {
+        vec![SignedPart::new(
+            format!("{{header:{name}}}"),
+            value.as_bytes(),
+        )]
+    });
+    let method = SignedPart::new("{method}", request.method.as_bytes());
+    let target = SignedPart::new("{target}", request.target.as_bytes());
+    let called = [vec![method, target.clone()], vec![target]];
+    let versions = ["v0", "v1"].map(|version| vec![SignedPart::new(version, version.as_bytes())]);
+    let beside: Vec<_> = std::iter::once(Vec::new())
+        .chain(others)
+        .chain(called)
+        .chain(versions)
+        .collect();
+    let mut all = Vec::new();
+    for beside in &beside {
+        let mut orders = vec![[beside.clone(), vec![body.clone()]].concat()];
+        match &time {
+            None => orders.push([vec![body.clone()], beside.clone()].concat()),
+            Some(time) => {
+                let (time, body) = (vec![time.clone()], vec![body.clone()]);
+                orders = vec![
+                    [beside.clone(), time.clone(), body.clone()].concat(),
+                    [time.clone(), beside.clone(), body.clone()].concat(),
+                    [body.clone(), time.clone(), beside.clone()].concat(),
+                    [body, beside.clone(), time].concat(),
+                ];
+            }
+        }
+        for order in orders {
+            all.extend(BETWEEN.iter().map(|between| joined(&order, between)));
+        }
+    }
+    all
+}
+
+fn joined<'a>(order: &[SignedPart<'a>], between: &'static str) -> Vec<SignedPart<'a>> {
+    let mut parts = Vec::new();
+    for (n, part) in order.iter().enumerate() {
+        if n > 0 && !between.is_empty() {
+            parts.push(SignedPart::new(between, between.as_bytes()));
+        }
+        parts.push(part.clone());
+    }
+    parts
+}
+
+/// Returns the candidate messages for a plain digest, which include the secret.
+fn with_secret<'a>(
+    body: &SignedPart<'a>,
+    time: Option<&'a TimestampCandidate>,
+) -> Vec<Vec<SignedPart<'a>>> {
+    let secret = SignedPart {
+        written: "{secret}".into(),
+        piece: MessagePart::ThisKey,
+    };
+    let time = time.map(|time| SignedPart::new("{timestamp}", time.text.as_bytes()));
+    let time: Vec<_> = time.into_iter().collect();
+    let (secret, body) = (vec![secret], vec![body.clone()]);
+    let orders = [
+        [secret.clone(), time.clone(), body.clone()].concat(),
+        [body.clone(), time.clone(), secret.clone()].concat(),
+        [time.clone(), body.clone(), secret.clone()].concat(),
+        [time, secret, body].concat(),
+    ];
+    let all = orders.iter();
+    all.flat_map(|order| BETWEEN.iter().map(|between| joined(order, between)))
+        .collect()
+}
+
+/// Returns the timestamp candidates from the elements of the signature header, the other headers and the query
+/// parameters.
+fn times(
+    request: &CapturedRequest,
+    header: &str,
+    written: &SignatureCandidate,
+) -> Vec<TimestampCandidate> {
+    let mut all = Vec::new();
+    for (name, value) in &request.headers {
+        if !name.eq_ignore_ascii_case(header) {
+            all.extend(time(value, format!("header:{name}")));
+            continue;
+        }
+        let Some(separator) = written.separator else {
+            continue;
+        };
+        for element in value.split(separator).map(str::trim) {
+            if let Some((name, value)) = element.split_once('=') {
+                all.extend(time(value, format!("signature:{name}")));
+            }
+        }
+    }
+    let parameters = request.parameters().into_iter();
+    all.extend(parameters.filter_map(|(place, value)| time(&value, place)));
+    all
+}
+
+fn time(text: &str, locator: String) -> Option<TimestampCandidate> {
+    let is_number = text.bytes().all(|b| b.is_ascii_digit());
+    let unit = match text.len() {
+        10 if is_number => "s",
+        13 if is_number => "ms",
+        _ if text.contains('T') && humantime::parse_rfc3339(text).is_ok() => "rfc3339",
+        _ if httpdate::parse_http_date(text).is_ok() => "http-date",
+        _ => return None,
+    };
+    Some(TimestampCandidate {
+        text: text.to_owned(),
+        locator,
+        unit,
+    })
+}
+
+/// Searches the headers and the query for the secret itself.
+fn token(request: &CapturedRequest, secret: &[u8]) -> Option<Proof> {
+    let secret = std::str::from_utf8(secret).ok()?;
+    let made = |locator: String, value: &str| {
+        let prefix = value.strip_suffix(secret)?;
+        Some(Proof::Token {
+            locator,
+            prefix: prefix.to_owned(),
+        })
+    };
+    let headers = request.headers.iter();
+    let header = headers
+        .filter(|(_, value)| value.len() <= secret.len() + 16)
+        .find_map(|(name, value)| made(format!("header:{name}"), value));
+    header.or_else(|| {
+        let (_, query) = request.target.split_once('?')?;
+        let pairs = query.split('&').filter_map(|pair| pair.split_once('='));
+        pairs
+            .filter(|(_, value)| *value == secret)
+            .find_map(|(name, value)| made(format!("query:{name}"), value))
+    })
+}
+
+/// Returns whether `name` is a standard client or proxy header, which providers do not include in signatures.
+fn is_common(name: &str) -> bool {
+    const COMMON: [&str; 12] = [
+        "host",
+        "connection",
+        "content-length",
+        "content-type",
+        "content-encoding",
+        "user-agent",
+        "accept",
+        "accept-encoding",
+        "accept-language",
+        "transfer-encoding",
+        "via",
+        "forwarded",
+    ];
+    let name = name.to_ascii_lowercase();
+    COMMON.contains(&name.as_str()) || name.starts_with("x-forwarded-") || name.starts_with("cf-")
+}
+
+#[cfg(test)]
+mod tests;

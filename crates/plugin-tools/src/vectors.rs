@@ -1,0 +1,91 @@
+//! Tests a plugin with test vectors, which are example requests with expected results. Each vector runs against a
+//! separate source.
+//!
+//! This module runs vectors through the [`Plugin`] trait, so it works with WebAssembly plugins in the real host as well
+//! as with in-process plugins. A vector passes only if the verdict is the expected one. A plugin fault never counts as
+//! a rejection, and a vector whose secret cannot be decoded fails.
+
+mod compare;
+mod explain;
+mod files;
+mod format;
+mod report;
+mod setup;
+
+use std::sync::Arc;
+
+use compare::{describe, hold_to_tolerance, objection};
+pub use explain::explain;
+pub use files::{VectorsError, files, read, read_options};
+pub use format::{ConfiguredSource, Expectation, OptionsFile, RecordedTarget, Vector, VectorKind};
+use hookgate_backend::delivery::Delivery;
+use hookgate_plugin_host::{Plugin, SourceSetup};
+pub use report::{VectorReport, VectorResult};
+use setup::{any_setup, delivery, setup};
+
+/// Runs the vectors whose scheme the plugin's manifest lists, each against a separate source.
+pub fn run(plugin: &dyn Plugin, vectors: &[Vector], presets: &OptionsFile) -> VectorReport {
+    run_of(None, plugin, vectors, presets)
+}
+
+/// Like [`run`], but runs only the vectors of `provider` if one is given. This is used for presets, which describe a
+/// single provider.
+pub fn run_of(
+    provider: Option<&str>,
+    plugin: &dyn Plugin,
+    vectors: &[Vector],
+    presets: &OptionsFile,
+) -> VectorReport {
+    let mut report = VectorReport::default();
+    for (index, vector) in vectors.iter().enumerate() {
+        let own = vector.recorded.as_ref().map(|_| &*plugin.manifest().name);
+        if own.or(provider).is_some_and(|it| it != vector.provider) {
+            report.of_others += 1;
+            continue;
+        }
+        if own.is_none() && !plugin.manifest().schemes.contains(&vector.scheme) {
+            *report.skipped.entry(vector.scheme.clone()).or_default() += 1;
+            continue;
+        }
+        let (passed, what) = match run_one(plugin, vector, presets) {
+            Ok(what) => (true, what),
+            Err(what) => (false, what),
+        };
+        report.lines.push(VectorResult {
+            place: index + 1,
+            scheme: vector.scheme.clone(),
+            provider: vector.provider.clone(),
+            passed,
+            what,
+        });
+    }
+    report
+}
+
+/// Builds the delivery and the source that a vector describes. Fails with a reason if the source cannot be built.
+pub fn source(
+    plugin: &dyn Plugin,
+    vector: &Vector,
+    presets: &OptionsFile,
+) -> Result<(Delivery, SourceSetup), String> {
+    let preset = presets.find(vector);
+    let setup = setup(plugin.manifest(), vector, preset, &mut Vec::new())?;
+    Ok((delivery(vector), setup))
+}
+
+/// Runs one vector and describes the result. The description is returned as `Err` if the vector failed.
+fn run_one(plugin: &dyn Plugin, vector: &Vector, presets: &OptionsFile) -> Result<String, String> {
+    let mut notes = Vec::new();
+    let setup = any_setup(plugin.manifest(), vector, presets, &mut notes)?;
+    let handled = plugin.handle(&Arc::new(delivery(vector)), &setup);
+    let verdict = handled.map_err(|fault| fault.to_string())?.verdict;
+    let verdict = hold_to_tolerance(vector, verdict);
+    let what = [vec![describe(&verdict)], notes].concat().join("; ");
+    match objection(vector, &verdict, plugin.manifest().batch) {
+        None => Ok(what),
+        Some(objection) => Err(format!("{what}; {objection}")),
+    }
+}
+
+#[cfg(test)]
+mod tests;

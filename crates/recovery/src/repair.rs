@@ -1,0 +1,136 @@
+//! Replaces each damaged store with a copy of all that is intact in it.
+
+use hookgate_backup::store::BackupStore;
+use hookgate_embedded::DatabaseOpenError;
+use hookgate_settings::Settings;
+
+use super::replacement::{Replacement, ReplacementPlan, expect_finished, unstage};
+use super::store::{LocalStore, StoreDirectory};
+use super::{RecoveryError, RecoveryOutput, damage, redb_file};
+
+/// Repairs the local stores, and returns whether any was damaged. A dry run builds the same copies, and discards them.
+pub fn repair(
+    settings: &Settings,
+    is_dry_run: bool,
+    output: &dyn RecoveryOutput,
+) -> Result<bool, RecoveryError> {
+    let plan = ReplacementPlan {
+        command: "repair".to_owned(),
+        backup: None,
+        originals: None,
+    };
+    let mut replacement = Replacement::lock(settings, plan)?;
+    if is_dry_run {
+        expect_finished(settings)?;
+    }
+    let mut was_damaged = replacement.resume(output)?.is_some();
+    let mut unrepaired = Vec::new();
+    for directory in replacement.stores.clone() {
+        let name = directory.store.name();
+        let mut report = Vec::new();
+        let result = repair_store(
+            settings,
+            &mut replacement,
+            &directory,
+            is_dry_run,
+            &mut report,
+            output,
+        );
+        for line in report {
+            output.line(format!("{name}: {}", hookgate_message::escape::line(&line)));
+        }
+        match result {
+            Ok(is_damaged) => was_damaged |= is_damaged,
+            // The other stores are still worth repairing.
+            Err(error) => {
+                output.line(format!("{name}: {error}"));
+                unstage(&directory)?;
+                unrepaired.push(name);
+            }
+        }
+    }
+    if !is_dry_run {
+        replacement.commit(output)?;
+    }
+    if unrepaired.is_empty() {
+        Ok(was_damaged)
+    } else {
+        Err(RecoveryError::Unrepaired(unrepaired.join(", ")))
+    }
+}
+
+/// Stages the repair of one store, and returns whether it needs one.
+fn repair_store(
+    settings: &Settings,
+    replacement: &mut Replacement,
+    directory: &StoreDirectory,
+    is_dry_run: bool,
+    report: &mut Vec<String>,
+    output: &dyn RecoveryOutput,
+) -> Result<bool, RecoveryError> {
+    let StoreDirectory { store, path } = directory;
+    output.step(format!("checking {}", store.name()), None);
+    let Some(found) = damage::find(directory)? else {
+        report.push(
+            if directory.names()?.is_empty() {
+                "has no files"
+            } else {
+                "intact"
+            }
+            .to_owned(),
+        );
+        return Ok(false);
+    };
+    report.push(found);
+    let beyond_repair = || RecoveryError::BeyondRepair(*store);
+    let mut stage = || {
+        if !is_dry_run {
+            replacement.mark(directory)?;
+        }
+        let staged = replacement.stage(directory)?.path;
+        output.step(format!("repairing {}", store.name()), Some(&staged));
+        Ok::<_, RecoveryError>(staged)
+    };
+    let database = match store {
+        LocalStore::Data => BackupStore::Data,
+        LocalStore::Parking if directory.has_contents()? => BackupStore::Parking,
+        LocalStore::Parking | LocalStore::Control => return Err(beyond_repair()),
+        LocalStore::History => {
+            hookgate_history::repair::salvage(path, &stage()?, report)?;
+            return Ok(true);
+        }
+        LocalStore::Payloads => {
+            for object in damage::damaged_objects(path)? {
+                report.push(format!(
+                    "lost {}, which gets the suffix `.damaged`",
+                    object.display()
+                ));
+                if !is_dry_run {
+                    damage::set_aside(&path.join(object))?;
+                }
+            }
+            report.push("restore these objects from a backup, or run `hookgate claims forget` for their events and send them again".to_owned());
+            return Ok(true);
+        }
+    };
+    let staged = stage()?;
+    let is_usable = if database == BackupStore::Data && !hookgate_embedded::needs_migration(path) {
+        hookgate_embedded::repair::salvage(path, &staged, report)
+            .map_err(DatabaseOpenError::from)?
+    } else {
+        redb_file::salvage(
+            database,
+            &path.join(database.file()),
+            &staged.join(database.file()),
+            report,
+        )?
+    };
+    if !is_usable {
+        return Err(beyond_repair());
+    }
+    if database == BackupStore::Parking {
+        redb_file::keep_parking_id(settings, &staged)?;
+    }
+    report.push(format!("kept {}", database.check_copy(&staged)?));
+    Ok(true)
+}

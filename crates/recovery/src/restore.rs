@@ -1,0 +1,319 @@
+//! Verifies a backup, and puts its stores in place together. The backup is only read.
+
+use std::collections::BTreeSet;
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::{Path, PathBuf};
+
+use hookgate_backup::store::BackupStore;
+use hookgate_backup::target::STAGING;
+use hookgate_control::{ControlStore, EncryptionKey, Keyring, Location};
+use hookgate_payloads::LARGE;
+use hookgate_settings::Settings;
+use hookgate_settings::aws_environment::AwsEnvironment;
+use hookgate_settings::secret::SecretRef;
+
+use super::manifest::{BackupManifest, digest};
+use super::replacement::{Replacement, ReplacementPlan, create_directory};
+use super::store::{LocalStore, StoreDirectory};
+use super::{RecoveryError, RecoveryOutput, damage, redb_file};
+
+/// The source, target and options of a restore.
+pub struct RestoreRequest<'a> {
+    pub settings: &'a Settings,
+    pub backup: &'a Path,
+    /// The stores to restore, or none for all.
+    pub only: &'a [LocalStore],
+    /// Whether existing files may be moved aside.
+    pub force: bool,
+    pub output: &'a dyn RecoveryOutput,
+}
+
+fn names(stores: impl IntoIterator<Item = LocalStore>) -> String {
+    stores
+        .into_iter()
+        .map(LocalStore::name)
+        .collect::<Vec<_>>()
+        .join(",")
+}
+
+impl RestoreRequest<'_> {
+    pub fn run(&self) -> Result<(), RecoveryError> {
+        let plan = self.plan();
+        let mut replacement = Replacement::lock(self.settings, plan.clone())?;
+        let completed = replacement.resume(self.output)?;
+        if completed.is_none_or(|completed| completed.command != plan.command) {
+            let manifest = BackupManifest::read(self.backup)?;
+            let selected = self.select(&manifest)?;
+            self.expect_unoccupied(&selected)?;
+            selected
+                .iter()
+                .try_for_each(|store| replacement.mark(store))?;
+            // The control store is first, so that a missing key is noticed early.
+            for store in selected.iter().rev() {
+                let staged = replacement.stage(store)?;
+                self.copy(&staged)?;
+                let contents = self.verify(&staged, store, &manifest)?;
+                self.output
+                    .line(format!("{}: verified {contents}", store.store.name()));
+            }
+            // An empty directory would count as lost, even if the backup has no objects.
+            if let Some(payloads) = selected
+                .iter()
+                .find(|directory| directory.store == LocalStore::Payloads)
+            {
+                create_directory(&payloads.path.join(LARGE))?;
+            }
+            replacement.commit(self.output)?;
+        }
+        self.name_key_files();
+        Ok(())
+    }
+
+    fn plan(&self) -> ReplacementPlan {
+        let backup = self
+            .backup
+            .canonicalize()
+            .unwrap_or_else(|_| self.backup.to_owned());
+        let backup = backup.display().to_string();
+        let only = if self.only.is_empty() { "" } else { " --only " };
+        let force = if self.force { " --force" } else { "" };
+        ReplacementPlan {
+            command: format!(
+                "restore {backup}{only}{}{force}",
+                names(self.only.iter().copied())
+            ),
+            backup: Some(backup),
+            originals: None,
+        }
+    }
+
+    fn source(&self, store: LocalStore) -> StoreDirectory {
+        store.at(self.backup.join(store.name()))
+    }
+
+    /// Returns the stores to restore, and reports those that are left out.
+    fn select(&self, manifest: &BackupManifest) -> Result<Vec<StoreDirectory>, RecoveryError> {
+        if self.backup.join(STAGING).exists() {
+            return Err(RecoveryError::IncompleteBackup(self.backup.to_owned()));
+        }
+        // The events of these stores refer to their large bodies.
+        let needs_payloads =
+            self.only.contains(&LocalStore::Data) || self.only.contains(&LocalStore::Parking);
+        let mut selected = Vec::new();
+        let mut omissions = Vec::new();
+        for store in LocalStore::ALL {
+            let is_named = self.only.contains(&store);
+            let is_wanted = is_named
+                || self.only.is_empty()
+                || (store == LocalStore::Payloads && needs_payloads);
+            let is_in_backup = manifest.lists(store) || self.source(store).path.is_dir();
+            let reason = match (store.directory(self.settings), is_in_backup) {
+                (None, false) if !is_named => continue,
+                (None, _) => "this configuration has no such store on this machine",
+                (Some(_), false) => "the backup does not have it",
+                (Some(_), true) if !is_wanted => "`--only` does not name it",
+                (Some(path), true) => {
+                    selected.push(store.at(path));
+                    continue;
+                }
+            };
+            if is_named {
+                return Err(RecoveryError::Unavailable {
+                    store: store.name(),
+                    reason,
+                });
+            }
+            omissions.push(format!("{}: not restored, because {reason}", store.name()));
+        }
+        if selected.is_empty() {
+            return Err(RecoveryError::NoBackup(self.backup.to_owned()));
+        }
+        for line in omissions {
+            self.output.line(line);
+        }
+        Ok(selected)
+    }
+
+    fn expect_unoccupied(&self, selected: &[StoreDirectory]) -> Result<(), RecoveryError> {
+        let mut occupied = Vec::new();
+        let mut lost = Vec::new();
+        for directory in selected
+            .iter()
+            .filter(|directory| directory.store != LocalStore::Payloads)
+        {
+            if directory.has_contents()? {
+                occupied.push(directory.store);
+            } else {
+                lost.push(directory.store);
+            }
+        }
+        if self.force || occupied.is_empty() {
+            return Ok(());
+        }
+        let lost = if lost.is_empty() {
+            "STORE".to_owned()
+        } else {
+            names(lost)
+        };
+        Err(RecoveryError::Occupied(
+            names(occupied).replace(',', ", "),
+            lost,
+        ))
+    }
+
+    fn copy(&self, staged: &StoreDirectory) -> Result<(), RecoveryError> {
+        self.output.step(
+            format!("copying {}", staged.store.name()),
+            Some(&staged.path),
+        );
+        let source = self.source(staged.store);
+        for name in source.files()? {
+            let from = source.path.join(&name);
+            let to = staged.path.join(&name);
+            let mut original = File::open(&from).map_err(RecoveryError::at(&from))?;
+            create_directory(to.parent().unwrap_or(&staged.path))?;
+            // The copy must be writable even if the backup is not.
+            let copy = File::options()
+                .write(true)
+                .create_new(true)
+                .mode(0o600)
+                .open(&to);
+            copy.and_then(|mut copy| io::copy(&mut original, &mut copy))
+                .map_err(RecoveryError::at(&to))?;
+        }
+        Ok(())
+    }
+
+    /// Checks the copy of a store, and describes its contents.
+    fn verify(
+        &self,
+        staged: &StoreDirectory,
+        current: &StoreDirectory,
+        manifest: &BackupManifest,
+    ) -> Result<String, RecoveryError> {
+        let store = staged.store.name();
+        self.output.step(format!("verifying {store}"), None);
+        let (different, reasons): (BTreeSet<_>, Vec<_>) =
+            manifest.differences(staged).into_iter().unzip();
+        // Payloads cannot be left out of a restore of the queue, so one damaged object must not prevent that.
+        let is_implied = !self.only.is_empty() && !self.only.contains(&staged.store);
+        let found = match reasons.into_iter().next().filter(|_| !is_implied) {
+            None if staged.store == LocalStore::Payloads => None,
+            None if staged.has_contents()? => damage::find(staged)?,
+            None => Some("its files are missing or empty".to_owned()),
+            difference => difference,
+        };
+        if let Some(reason) = found {
+            let reason = reason.replace(&*staged.path.to_string_lossy(), store);
+            return Err(RecoveryError::DamagedBackup { store, reason });
+        }
+        Ok(match staged.store {
+            LocalStore::Data => BackupStore::Data.check_copy(&staged.path)?,
+            LocalStore::Parking => {
+                redb_file::keep_parking_id(self.settings, &staged.path)?;
+                BackupStore::Parking.check_copy(&staged.path)?
+            }
+            LocalStore::Payloads => counted(
+                self.keep_new_objects(staged, current, different)?,
+                "new object",
+            ),
+            LocalStore::History => counted(staged.names()?.len() as u64 - 1, "partition"),
+            LocalStore::Control => self.verify_keys(&staged.path)?,
+        })
+    }
+
+    /// Discards the staged objects that are damaged or not needed, and returns the number of the others.
+    fn keep_new_objects(
+        &self,
+        staged: &StoreDirectory,
+        current: &StoreDirectory,
+        mut damaged: BTreeSet<PathBuf>,
+    ) -> Result<u64, RecoveryError> {
+        damaged.extend(damage::damaged_objects(&staged.path)?);
+        for name in &damaged {
+            self.output.line(format!(
+                "payloads: left out {}, which is damaged or missing",
+                name.display()
+            ));
+        }
+        let mut kept = 0;
+        for name in staged.files()? {
+            let new = staged.path.join(&name);
+            let old = current.path.join(&name);
+            let is_needed = !old.exists() || (self.force && digest(&old).ok() != digest(&new).ok());
+            if is_needed && !damaged.contains(&name) {
+                kept += 1;
+                continue;
+            }
+            fs::remove_file(&new).map_err(RecoveryError::at(&new))?;
+        }
+        Ok(kept)
+    }
+
+    /// Fails unless the configuration has the keys of all tenants in a control store. Describes the tenants and their keys.
+    fn verify_keys(&self, directory: &Path) -> Result<String, RecoveryError> {
+        let references = self
+            .settings
+            .api
+            .as_ref()
+            .map_or(&[][..], |api| &api.encryption_keys);
+        let mut environment = AwsEnvironment::default();
+        environment.fetch_secrets(self.settings, references);
+        let id_of = |reference: &SecretRef| {
+            let key = EncryptionKey::new(reference.read(&environment).ok()?.expose()).ok()?;
+            Keyring::new(vec![key])?.ids().next().map(str::to_owned)
+        };
+        let store = ControlStore::open_existing(&Location::Directory(directory.to_owned()))?;
+        let mut parts = Vec::new();
+        for (id, tenants) in store
+            .map(|store| store.tenants_by_key())
+            .transpose()?
+            .unwrap_or_default()
+        {
+            let Some(reference) = references
+                .iter()
+                .find(|reference| id_of(reference).as_ref() == Some(&id))
+            else {
+                let references = references
+                    .iter()
+                    .map(ToString::to_string)
+                    .collect::<Vec<_>>()
+                    .join(" or ");
+                return Err(RecoveryError::MissingKey { id, references });
+            };
+            parts.push(format!(
+                "{} with the key in {reference}",
+                counted(tenants, "tenant")
+            ));
+        }
+        Ok(if parts.is_empty() {
+            counted(0, "tenant")
+        } else {
+            parts.join(", ")
+        })
+    }
+
+    fn name_key_files(&self) {
+        let files: BTreeSet<_> = (self.settings.secrets())
+            .filter_map(|secret| match secret {
+                SecretRef::File(path) => Some(path),
+                _ => None,
+            })
+            .collect();
+        if !files.is_empty() {
+            self.output
+                .line("A backup has no secrets. The configuration needs these files:".to_owned());
+        }
+        for file in files {
+            let state = if file.exists() { "present" } else { "MISSING" };
+            self.output.line(format!("  {} ({state})", file.display()));
+        }
+    }
+}
+
+/// Returns a number with its noun.
+pub fn counted(count: u64, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}

@@ -1,0 +1,120 @@
+//! The stores that can be on this machine, and which files belong to each.
+
+use std::path::{Path, PathBuf};
+
+use hookgate_consumer::hosted::parking_file;
+use hookgate_payloads::{KEPT, LARGE, SPILL};
+use hookgate_settings::Settings;
+
+use super::{RecoveryError, files_below, names_in};
+
+pub(super) const CONTROL_FILE: &str = "control.sqlite";
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub enum LocalStore {
+    #[value(alias = "queue")]
+    Data,
+    Parking,
+    Payloads,
+    History,
+    Control,
+}
+
+impl LocalStore {
+    pub const ALL: [Self; 5] = [
+        Self::Data,
+        Self::Parking,
+        Self::Payloads,
+        Self::History,
+        Self::Control,
+    ];
+
+    /// Returns the store's name, which is also the name of its directory in a backup.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Data => "data",
+            Self::Parking => "parking",
+            Self::Payloads => "payloads",
+            Self::History => "history",
+            Self::Control => "control",
+        }
+    }
+
+    /// Returns `None` if the store is remote or not configured.
+    pub fn directory(self, settings: &Settings) -> Option<PathBuf> {
+        let backend = &settings.backend;
+        match self {
+            Self::Data => backend
+                .store
+                .directory()
+                .or(backend.queue.directory())
+                .map(Path::to_owned),
+            Self::Parking => settings.worker.sections.parking_directory(),
+            Self::Payloads => settings.payloads.as_ref()?.directory().map(Path::to_owned),
+            Self::History => settings.worker.sections.history_directory(),
+            Self::Control => settings.api.as_ref()?.store_directory().map(Path::to_owned),
+        }
+    }
+
+    pub(super) fn at(self, path: PathBuf) -> StoreDirectory {
+        StoreDirectory { store: self, path }
+    }
+
+    fn owns(self, name: &Path) -> bool {
+        let is_among = |names: &[&str]| names.iter().any(|own| name == Path::new(own));
+        match self {
+            Self::Data => is_among(&hookgate_embedded::repair::NAMES),
+            Self::Parking => is_among(&[parking_file::FILE]),
+            Self::Payloads => is_among(&[LARGE, KEPT, SPILL]),
+            Self::History => hookgate_history::repair::is_history_file(main_file(name)),
+            Self::Control => main_file(name) == CONTROL_FILE,
+        }
+    }
+}
+
+/// Returns the database that one of SQLite's auxiliary files belongs to, and any other name unchanged.
+pub(super) fn main_file(name: &Path) -> &str {
+    let name = name.to_str().unwrap_or_default();
+    ["-wal", "-shm", "-journal"]
+        .into_iter()
+        .find_map(|suffix| name.strip_suffix(suffix))
+        .unwrap_or(name)
+}
+
+/// A store and its directory, which can contain other stores and other files too.
+#[derive(Clone)]
+pub(super) struct StoreDirectory {
+    pub store: LocalStore,
+    pub path: PathBuf,
+}
+
+impl StoreDirectory {
+    pub fn all(settings: &Settings) -> Vec<Self> {
+        LocalStore::ALL
+            .into_iter()
+            .filter_map(|store| Some(store.at(store.directory(settings)?)))
+            .collect()
+    }
+
+    /// Returns the names in the directory that belong to the store.
+    pub fn names(&self) -> Result<Vec<PathBuf>, RecoveryError> {
+        let mut names = names_in(&self.path)?;
+        names.retain(|name| self.store.owns(name));
+        Ok(names)
+    }
+
+    /// Returns the store's files, relative to the directory.
+    pub fn files(&self) -> Result<Vec<PathBuf>, RecoveryError> {
+        files_below(&self.path, self.names()?)
+    }
+
+    pub fn has_contents(&self) -> Result<bool, RecoveryError> {
+        let is_empty = |file: &PathBuf| {
+            self.path
+                .join(file)
+                .metadata()
+                .is_ok_and(|file| file.len() == 0)
+        };
+        Ok(!self.files()?.iter().all(is_empty))
+    }
+}

@@ -1,0 +1,323 @@
+//! Checks whether a Redis server is suitable for storing claims. The checks use `INFO`, because managed services
+//! disable `CONFIG`.
+//!
+//! The worst consequence of a lost claim is a duplicate message, and only after the queue's deduplication window has
+//! passed. Each condition that can lose claims is reported in one sentence, with its remedy.
+
+use std::collections::HashMap;
+
+use hookgate_backend::inspect::{Finding, FindingSeverity};
+
+use super::RedisSettings;
+
+/// The oldest major version of Redis that allows a script to write after it has read the time.
+const OLDEST: u32 = 5;
+
+/// The fields of one server's `INFO` reply.
+pub(super) struct ServerInfo(HashMap<String, String>);
+
+impl ServerInfo {
+    pub fn parse(text: &str) -> Self {
+        let lines = text.lines().filter(|line| !line.starts_with('#'));
+        let pairs = lines.filter_map(|line| line.split_once(':'));
+        Self(
+            pairs
+                .map(|(key, value)| (key.to_owned(), value.trim().to_owned()))
+                .collect(),
+        )
+    }
+
+    fn text(&self, key: &str) -> &str {
+        self.0.get(key).map_or("", String::as_str)
+    }
+
+    fn number(&self, key: &str) -> u64 {
+        self.text(key).parse().unwrap_or(0)
+    }
+
+    fn is(&self, key: &str) -> bool {
+        self.text(key) == "1"
+    }
+}
+
+/// Runs all checks on one server and returns the findings.
+pub(super) fn judge(server: &str, info: &ServerInfo, settings: &RedisSettings) -> Vec<Finding> {
+    let mut judge = ServerCheck {
+        server,
+        info,
+        settings,
+        found: Vec::new(),
+    };
+    judge.version();
+    judge.mode();
+    judge.eviction();
+    judge.evicted();
+    judge.persistence();
+    judge.log_failure();
+    judge.replication();
+    judge.waiting();
+    judge.found
+}
+
+struct ServerCheck<'a> {
+    server: &'a str,
+    info: &'a ServerInfo,
+    settings: &'a RedisSettings,
+    found: Vec<Finding>,
+}
+
+impl ServerCheck<'_> {
+    fn say(&mut self, gravity: FindingSeverity, what: &str, hint: &str) {
+        let what = format!("{} {what}", self.server);
+        self.found.push(Finding::new(gravity, what).hint(hint));
+    }
+
+    fn version(&mut self) {
+        let version = self.info.text("redis_version");
+        let major = version
+            .split('.')
+            .next()
+            .and_then(|major| major.parse().ok());
+        if major.is_some_and(|major: u32| major >= OLDEST) {
+            return;
+        }
+        let what = format!(
+            "runs version {version:?}, in which a script cannot write after it has read the time"
+        );
+        let hint = format!("use Redis {OLDEST}.0 or newer, or Valkey");
+        self.say(FindingSeverity::Error, &what, &hint);
+    }
+
+    fn mode(&mut self) {
+        match (self.info.is("cluster_enabled"), self.settings.cluster) {
+            (true, false) => self.say(
+                FindingSeverity::Error,
+                "is part of a cluster, but is configured as a single server",
+                "set cluster = true",
+            ),
+            (false, true) => self.say(
+                FindingSeverity::Error,
+                "is a single server, but is configured as a cluster",
+                "set cluster = false",
+            ),
+            _ => {}
+        }
+    }
+
+    fn eviction(&mut self) {
+        let policy = self.info.text("maxmemory_policy");
+        if policy == "noeviction" {
+            return;
+        }
+        let what = format!(
+            "may evict claims when its memory is full (maxmemory-policy is {policy:?}): \
+             a delivery of an event whose claim was evicted is queued again"
+        );
+        let severity = match self.settings.allow_eviction {
+            true => FindingSeverity::Warning,
+            false => FindingSeverity::Error,
+        };
+        self.say(
+            severity,
+            &what,
+            "set maxmemory-policy to noeviction on the server (for a managed server, in its \
+             parameter group), or set allow_eviction = true if occasional duplicates are \
+             acceptable",
+        );
+    }
+
+    fn evicted(&mut self) {
+        let evicted = self.info.number("evicted_keys");
+        if evicted == 0 {
+            return;
+        }
+        let what = format!("has evicted {evicted} keys since it started");
+        self.say(
+            FindingSeverity::Warning,
+            &what,
+            "give the server more memory, or set maxmemory-policy to noeviction",
+        );
+    }
+
+    fn persistence(&mut self) {
+        if self.info.is("aof_enabled") {
+            return self.say(
+                FindingSeverity::Note,
+                "logs its writes (AOF): a crash loses the claims that have not been synced yet \
+                 (the last second's, with appendfsync everysec)",
+                "",
+            );
+        }
+        let severity = match self.settings.require_persistence {
+            true => FindingSeverity::Error,
+            false => FindingSeverity::Warning,
+        };
+        self.say(
+            severity,
+            "does not log its writes (AOF is off): a restart loses the claims made since its last \
+             snapshot, or all claims if there is no snapshot",
+            "set appendonly to yes, or rely on a replica that takes over",
+        );
+    }
+
+    fn log_failure(&mut self) {
+        let failed = self.info.text("aof_last_write_status") == "err"
+            || self.info.text("rdb_last_bgsave_status") == "err";
+        if !failed {
+            return;
+        }
+        self.say(
+            FindingSeverity::Warning,
+            "failed its last AOF or snapshot write, and may reject claims",
+            "check the server's disk and log",
+        );
+    }
+
+    fn replication(&mut self) {
+        let replicas = self.info.number("connected_slaves");
+        if self.info.text("role") == "slave" {
+            return self.say(
+                FindingSeverity::Error,
+                "is a replica, which cannot store claims",
+                "configure the address of the primary, or of its sentinels",
+            );
+        }
+        if replicas == 0 {
+            return self.say(
+                FindingSeverity::Note,
+                "has no replica: while it is down, no event can be claimed and each source's \
+                 `claim_outage` setting applies",
+                "",
+            );
+        }
+        let what = format!(
+            "has {replicas} {}: a failover loses the claims that have not reached the promoted replica",
+            match replicas {
+                1 => "replica",
+                _ => "replicas",
+            }
+        );
+        self.say(FindingSeverity::Note, &what, "");
+    }
+
+    fn waiting(&mut self) {
+        let replicas = self.info.number("connected_slaves");
+        let wanted = u64::from(self.settings.wait_replicas);
+        if replicas >= wanted {
+            return;
+        }
+        let what = format!(
+            "has {replicas} of the {wanted} replicas that settlements wait for: until there are \
+             enough, a failover may lose the newest claims"
+        );
+        self.say(
+            FindingSeverity::Warning,
+            &what,
+            "add replicas, or lower wait_replicas",
+        );
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const FIT: &str = "# Server\r\nredis_version:7.0.15\r\n# Memory\r\nmaxmemory_policy:noeviction\r\n\
+        aof_enabled:1\r\nrole:master\r\nconnected_slaves:0\r\ncluster_enabled:0\r\nevicted_keys:0\r\n";
+
+    fn judged(change: (&str, &str), settings: &RedisSettings) -> Vec<Finding> {
+        let info = ServerInfo::parse(&FIT.replace(change.0, change.1));
+        judge("redis a:1", &info, settings)
+    }
+
+    fn worst(change: (&str, &str), settings: &RedisSettings) -> Finding {
+        let found = judged(change, settings).into_iter();
+        found.max_by_key(|finding| finding.gravity).unwrap()
+    }
+
+    #[test]
+    fn a_fit_server_is_only_described() {
+        let found = judged(("", ""), &RedisSettings::default());
+        assert!(
+            found
+                .iter()
+                .all(|finding| finding.gravity == FindingSeverity::Note)
+        );
+        assert_eq!(found.len(), 2, "{found:?}");
+    }
+
+    #[test]
+    fn what_makes_a_server_unfit_is_an_error() {
+        let plain = RedisSettings::default;
+        let strict = RedisSettings {
+            require_persistence: true,
+            ..plain()
+        };
+        let cluster = RedisSettings {
+            cluster: true,
+            ..plain()
+        };
+        for (change, settings) in [
+            (("7.0.15", "4.0.14"), plain()),
+            (("7.0.15", "unknown"), plain()),
+            (("noeviction", "volatile-lru"), plain()),
+            (("aof_enabled:1", "aof_enabled:0"), strict),
+            (("role:master", "role:slave"), plain()),
+            (("cluster_enabled:0", "cluster_enabled:1"), plain()),
+            (("", ""), cluster),
+        ] {
+            assert_eq!(
+                worst(change, &settings).gravity,
+                FindingSeverity::Error,
+                "{change:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn what_is_a_risk_is_a_warning() {
+        let lenient = RedisSettings {
+            allow_eviction: true,
+            ..RedisSettings::default()
+        };
+        for change in [
+            ("noeviction", "allkeys-lru"),
+            ("aof_enabled:1", "aof_enabled:0"),
+            ("evicted_keys:0", "evicted_keys:7"),
+            ("# Memory", "aof_last_write_status:err"),
+        ] {
+            assert_eq!(
+                worst(change, &lenient).gravity,
+                FindingSeverity::Warning,
+                "{change:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_missing_replica_keeps_nobody_from_starting() {
+        let waiting = RedisSettings {
+            wait_replicas: 2,
+            ..RedisSettings::default()
+        };
+        let told = worst(("connected_slaves:0", "connected_slaves:1"), &waiting);
+        assert_eq!(told.gravity, FindingSeverity::Warning, "{}", told.what);
+        assert!(told.what.contains("1 of the 2 replicas"), "{}", told.what);
+        let enough = judged(("connected_slaves:0", "connected_slaves:2"), &waiting);
+        assert!(
+            enough
+                .iter()
+                .all(|finding| finding.gravity == FindingSeverity::Note)
+        );
+    }
+
+    #[test]
+    fn a_newer_server_is_fit() {
+        let found = judged(("7.0.15", "10.2.1"), &RedisSettings::default());
+        assert!(
+            found
+                .iter()
+                .all(|finding| finding.gravity == FindingSeverity::Note)
+        );
+    }
+}

@@ -1,0 +1,418 @@
+//! A claim store in Redis, with one hash per event. Each operation is one Lua script and one round trip, and uses the
+//! server's clock.
+//!
+//! The scripts implement the same logic as [`hookgate_backend::store::rules`]. Every reply includes the server's time, which is compared
+//! with the local clock to detect skew. The scripts check record expiry themselves. The Redis key expires a minute
+//! after the record, only to free memory. This module never resends a request that may have been applied: a lost
+//! connection is reported as an ambiguous error, and the caller decides whether to retry.
+//!
+//! Each operation touches a single key, so the store works with a standalone server, with Sentinel and with Cluster.
+//!
+//! # Limitations
+//!
+//! Redis replication is asynchronous, so a failover may lose the most recent claims. The next delivery of an event
+//! whose claim was lost is enqueued again, unless it arrives within the queue's deduplication window. `wait_replicas`
+//! reduces this risk for settlements. A settlement that too few replicas confirm in time remains on the primary and is
+//! reported. After that, only one settlement per second waits for replicas, until enough of them confirm again.
+
+mod cluster;
+mod connect;
+mod connection;
+mod error;
+mod inspect;
+mod node;
+mod record;
+mod scan;
+mod settings;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use cluster::Cluster;
+use connect::{ConnectOptions, ServerAddress, ServerTarget};
+use connection::{RedisReply, RedisRequest, ReplicaWait};
+use error::{CallError, CallErrorKind};
+use hookgate_backend::inspect::{Finding, FindingSeverity, Inspect, Inspection};
+use hookgate_backend::store::{
+    Claim, ClaimRequest, ClaimResult, ClaimStore, ClaimToken, ContentDigests, IMPOSSIBLE_LEASE,
+    RECORD_VERSION, Release, ReopenRequest, Replication, Settlement, StoreError,
+};
+use hookgate_process::clock::skew::ClockSkew;
+use hookgate_process::clock::{Clock as _, SystemClock, millis};
+use inspect::ServerInfo;
+use node::Node;
+use record::UnexpectedReply;
+use redis::{Cmd, Value};
+pub use settings::{Password, RedisOpenError, RedisSettings, RedisTimeouts};
+
+const LOG_TARGET: &str = "hookgate::store::redis";
+
+/// The resolution of the server time in script replies.
+const RESOLUTION: Duration = Duration::from_millis(1);
+
+/// The maximum duration that is passed to a script: 100 years. Lua numbers are floating point, and are exact only up to
+/// 2^53.
+const LONGEST_MS: u64 = 100 * 365 * 86_400 * 1000;
+
+/// The latest expiry time for a key, in seconds since the Unix epoch (the year 5138).
+const LAST_SECOND: u64 = 100_000_000_000;
+
+/// A claim store backed by Redis.
+pub struct RedisStore {
+    settings: RedisSettings,
+    route: ServerRouter,
+    scripts: Scripts,
+    skew: Arc<ClockSkew>,
+    clock: SystemClock,
+}
+
+/// Selects the server for each call.
+enum ServerRouter {
+    One(Arc<Node>),
+    Cluster(Arc<Cluster>),
+}
+
+struct Scripts {
+    claim: Script,
+    settle: Script,
+    release: Script,
+    forget: Script,
+    look: Script,
+}
+
+struct Script {
+    code: &'static str,
+    hash: String,
+}
+
+impl Script {
+    fn new(code: &'static str) -> Self {
+        let hash = redis::Script::new(code).get_hash().to_owned();
+        Self { code, hash }
+    }
+}
+
+impl Scripts {
+    fn new() -> Self {
+        Self {
+            claim: Script::new(include_str!("redis/claim.lua")),
+            settle: Script::new(include_str!("redis/settle.lua")),
+            release: Script::new(include_str!("redis/release.lua")),
+            forget: Script::new(include_str!("redis/forget.lua")),
+            look: Script::new(include_str!("redis/look.lua")),
+        }
+    }
+}
+
+impl RedisStore {
+    /// Connects to the servers and checks them. Fails if a server is unsuitable for storing claims, and logs any
+    /// warnings.
+    pub async fn open(
+        settings: RedisSettings,
+        skew: Arc<ClockSkew>,
+    ) -> Result<Self, RedisOpenError> {
+        let store = Self::connect(settings, skew)?;
+        let unreachable = |error: StoreError| RedisOpenError::Unreachable(error.to_string());
+        let findings = store.ask().await.map_err(unreachable)?;
+        let (errors, rest): (Vec<_>, Vec<_>) = findings.into_iter().partition(Finding::is_error);
+        if !errors.is_empty() {
+            return Err(RedisOpenError::Unfit(errors));
+        }
+        for finding in rest {
+            if finding.gravity == FindingSeverity::Warning {
+                tracing::warn!(target: LOG_TARGET, "{finding}");
+            } else {
+                tracing::info!(target: LOG_TARGET, "{finding}");
+            }
+        }
+        Ok(store)
+    }
+
+    /// Creates the store without contacting the servers. Connections are opened on first use.
+    pub fn connect(settings: RedisSettings, skew: Arc<ClockSkew>) -> Result<Self, RedisOpenError> {
+        // The Redis client needs a default TLS crypto provider. Only the first installation takes effect, and every
+        // caller installs ring.
+        let _ = rustls::crypto::ring::default_provider().install_default();
+        Ok(Self {
+            route: ServerRouter::new(&settings)?,
+            scripts: Scripts::new(),
+            skew,
+            clock: SystemClock,
+            settings,
+        })
+    }
+
+    /// Checks each primary and reports whether it may evict claims, which claims a crash or failover would lose, and
+    /// whether it accepts claims at all.
+    async fn ask(&self) -> Result<Vec<Finding>, StoreError> {
+        let mut findings = Vec::new();
+        for node in self.route.primaries().await? {
+            let request = RedisRequest {
+                command: redis::cmd("INFO"),
+                wait: None,
+            };
+            let reply = node.call(&request, false).await?;
+            let info = ServerInfo::parse(record::text(&reply.value).map_err(unreadable)?);
+            findings.extend(inspect::judge(node.name(), &info, &self.settings));
+        }
+        if findings.iter().all(|found| !found.is_error()) {
+            findings.extend(self.try_it().await);
+        }
+        Ok(findings)
+    }
+
+    /// Claims and releases a test event, to detect missing permissions and a server that is out of memory.
+    async fn try_it(&self) -> Option<Finding> {
+        let token = ClaimToken::new();
+        let request = ClaimRequest {
+            key: format!("check.{}", record::token_text(token)),
+            token,
+            lease: Duration::from_secs(1),
+            group: String::new(),
+            queue: String::new(),
+            content: ContentDigests::default(),
+            any_content: false,
+            ttl: Duration::from_secs(1),
+            take_over: None,
+        };
+        let tried = async {
+            self.claim(&request).await?;
+            self.release(&request.key, token, Release::Delete).await
+        };
+        let error = tried.await.err()?;
+        let finding = Finding::error(format!("a test claim failed: {error}"));
+        let text = error.to_string();
+        // Inside a script, a permission error can occur after a write and is then classified as ambiguous, so check the
+        // error text.
+        let is_permission = ["NOPERM", "can't run this command"]
+            .iter()
+            .any(|said| text.contains(said));
+        Some(match error {
+            StoreError::Busy(_) | StoreError::Ambiguous(_) if !is_permission => {
+                // A transient error does not prevent startup, because real claims are retried too.
+                finding
+                    .hint("check the network, and `store.redis.nodes`")
+                    .passing()
+            }
+            _ => finding.hint(
+                "the Redis user needs EVAL, EVALSHA, TIME, HSET, HGET, HMGET, HGETALL, HDEL, DEL \
+                 and PEXPIREAT on keys with the configured prefix, INFO, and WAIT if wait_replicas \
+                 is set",
+            ),
+        })
+    }
+
+    /// Runs a script on one key and returns the reply. The server time in the reply is also used to measure clock skew.
+    async fn run(
+        &self,
+        script: &Script,
+        key: &str,
+        arguments: &[&str],
+        wait: Option<ReplicaWait>,
+    ) -> Result<RedisReply, StoreError> {
+        let key = format!("{}{key}", self.settings.key_prefix);
+        let command = |name: &str, script: &str| {
+            let mut command = redis::cmd(name);
+            command.arg(script).arg(1).arg(&key).arg(arguments);
+            command
+        };
+        match self
+            .attempt(&key, command("EVALSHA", &script.hash), wait)
+            .await
+        {
+            // The server does not have the script, so nothing was executed. `EVAL` runs the script and caches it for
+            // later calls.
+            Err(CallError {
+                kind: CallErrorKind::NoScript,
+                ..
+            }) => Ok(self
+                .attempt(&key, command("EVAL", script.code), wait)
+                .await?),
+            other => Ok(other?),
+        }
+    }
+
+    async fn attempt(
+        &self,
+        key: &str,
+        command: Cmd,
+        wait: Option<ReplicaWait>,
+    ) -> Result<RedisReply, CallError> {
+        let request = RedisRequest { command, wait };
+        let asked = self.clock.wall_ms();
+        let reply = self.route.call(key, &request).await?;
+        if let Ok((time, _)) = record::timed(&reply.value) {
+            self.skew
+                .observe(asked, self.clock.wall_ms(), time, RESOLUTION);
+        }
+        Ok(reply)
+    }
+
+    /// Returns the replica confirmation that settlements wait for, if any is configured.
+    fn wait(&self) -> Option<ReplicaWait> {
+        (self.settings.wait_replicas > 0).then_some(ReplicaWait {
+            replicas: self.settings.wait_replicas,
+            timeout: self.settings.timeouts.replicas,
+        })
+    }
+}
+
+impl ServerRouter {
+    fn new(settings: &RedisSettings) -> Result<Self, RedisOpenError> {
+        let addresses = settings.nodes.iter().map(|url| ServerAddress::parse(url));
+        let mut addresses = addresses.collect::<Result<Vec<_>, _>>()?;
+        let first = addresses.first().ok_or(RedisOpenError::NoNode)?;
+        let dial = Arc::new(ConnectOptions::new(settings, &addresses)?);
+        let extra = match settings.wait_replicas {
+            0 => Duration::ZERO,
+            _ => settings.timeouts.replicas,
+        };
+        match (&settings.sentinel_master, settings.cluster) {
+            (Some(_), true) => Err(RedisOpenError::Mixed(
+                "Redis Cluster cannot be combined with Sentinel\n\
+                 hint: list the cluster's servers without a sentinel master name, or remove \
+                 cluster = true",
+            )),
+            (None, true) => Ok(Self::Cluster(Cluster::new(&dial, &addresses, extra))),
+            (None, false) if addresses.len() > 1 => Err(RedisOpenError::Mixed(
+                "several servers are configured, but neither Cluster nor Sentinel is enabled\n\
+                 hint: set cluster = true, or set the master name that the sentinels use",
+            )),
+            (None, false) => {
+                let target = |extra| ServerTarget::at(&dial, &first.host, first.port, extra);
+                Ok(Self::one(target, extra))
+            }
+            (Some(master), false) => {
+                let addresses: Arc<[ServerAddress]> = addresses.drain(..).collect();
+                let password = settings.sentinel_password.as_ref();
+                let target = |extra| {
+                    ServerTarget::of_sentinels(&dial, &addresses, (master, password), extra)
+                };
+                Ok(Self::one(target, extra))
+            }
+        }
+    }
+
+    fn one(target: impl Fn(Duration) -> ServerTarget, extra: Duration) -> Self {
+        Self::One(Arc::new(Node::new(target(Duration::ZERO), target(extra))))
+    }
+
+    async fn call(&self, key: &str, request: &RedisRequest) -> Result<RedisReply, CallError> {
+        match self {
+            Self::One(node) => node.call(request, false).await,
+            Self::Cluster(cluster) => cluster.call(key, request).await,
+        }
+    }
+
+    async fn primaries(&self) -> Result<Vec<Arc<Node>>, CallError> {
+        match self {
+            Self::One(node) => Ok(vec![Arc::clone(node)]),
+            Self::Cluster(cluster) => cluster.primaries().await,
+        }
+    }
+}
+
+/// Converts an unparsable script reply into an ambiguous error, because the script ran but its effect is unknown.
+fn unreadable(foreign: UnexpectedReply) -> StoreError {
+    StoreError::Ambiguous(foreign.0)
+}
+
+/// Returns the elements of a script's reply that follow the server time.
+fn answer(reply: &RedisReply) -> Result<&[Value], StoreError> {
+    let (_, answer) = record::timed(&reply.value).map_err(unreadable)?;
+    Ok(answer)
+}
+
+fn ms(duration: Duration) -> String {
+    millis(duration).min(LONGEST_MS).to_string()
+}
+
+impl Inspect for RedisStore {
+    async fn inspect(&self) -> Inspection {
+        let findings = self.ask().await.unwrap_or_else(|error| {
+            let finding = Finding::error(error.to_string());
+            let hint = "check the network, and `store.redis.nodes`";
+            vec![finding.hint(hint).passing()]
+        });
+        findings.into()
+    }
+}
+
+impl ClaimStore for RedisStore {
+    async fn claim(&self, request: &ClaimRequest) -> Result<ClaimResult, StoreError> {
+        let (token, lease, ttl) = (
+            record::token_text(request.token),
+            ms(request.lease),
+            ms(request.ttl),
+        );
+        let take_over = request.take_over.map(record::token_text);
+        let (version, longest) = (RECORD_VERSION.to_string(), ms(IMPOSSIBLE_LEASE));
+        let arguments = [
+            &*token,
+            &lease,
+            &ttl,
+            &request.group,
+            &request.queue,
+            &request.content.digest,
+            take_over.as_deref().unwrap_or_default(),
+            &version,
+            &longest,
+            request.content.in_version(1),
+            if request.any_content { "1" } else { "0" },
+        ];
+        let script = &self.scripts.claim;
+        let reply = self.run(script, &request.key, &arguments, None).await?;
+        record::claimed(answer(&reply)?).map_err(unreadable)
+    }
+
+    async fn settle(&self, settlement: &Settlement) -> Result<Replication, StoreError> {
+        let claim = &settlement.claim;
+        let (fields, wait) = (record::fields(claim), self.wait());
+        let generation = claim.generation.to_string();
+        let end = claim.expires_at.min(LAST_SECOND).to_string();
+        let in_any_case = if wait.is_some() { "1" } else { "0" };
+        let mut arguments = vec![generation.as_str(), &end, in_any_case];
+        arguments.extend(fields.iter().flat_map(|(field, value)| [*field, &**value]));
+        let script = &self.scripts.settle;
+        let reply = self.run(script, &settlement.key, &arguments, wait).await?;
+        answer(&reply)?;
+        Ok(if reply.confirmed < self.settings.wait_replicas {
+            Replication::ByTooFew
+        } else {
+            Replication::Safely
+        })
+    }
+
+    async fn release(&self, key: &str, token: ClaimToken, how: Release) -> Result<(), StoreError> {
+        let how = match how {
+            Release::Delete => "delete",
+            Release::EndLease => "end",
+        };
+        let arguments = [&record::token_text(token), how];
+        let reply = self
+            .run(&self.scripts.release, key, &arguments, None)
+            .await?;
+        answer(&reply).map(drop)
+    }
+
+    async fn forget(&self, key: &str, asked: &ReopenRequest) -> Result<bool, StoreError> {
+        let arguments: [&str; 3] = [
+            &asked.generation.to_string(),
+            &record::token_text(ClaimToken::new()),
+            asked.queue.as_deref().unwrap_or_default(),
+        ];
+        let reply = self
+            .run(&self.scripts.forget, key, &arguments, None)
+            .await?;
+        match answer(&reply)? {
+            [forgotten] => Ok(record::text(forgotten).map_err(unreadable)? == "1"),
+            _ => Err(unreadable(UnexpectedReply::of(&reply.value))),
+        }
+    }
+
+    async fn look(&self, key: &str) -> Result<Option<Claim>, StoreError> {
+        let reply = self.run(&self.scripts.look, key, &[], None).await?;
+        let hash = answer(&reply)?.first();
+        hash.map(record::claim).transpose().map_err(unreadable)
+    }
+}

@@ -1,0 +1,251 @@
+//! Converts between claims and human-readable Redis hashes, and parses the replies of the Lua scripts.
+//!
+//! Each field of [`Claim`] is one field of the hash. The response is stored as JSON.
+
+use std::borrow::Cow;
+use std::time::Duration;
+
+use hookgate_backend::store::{Claim, ClaimResult, ClaimToken, Grant};
+use redis::Value;
+use serde_json::Value as Json;
+
+/// The numeric fields. All other fields are plain text, except for the response.
+const NUMBERS: &[&str] = &[
+    "version",
+    "lease_until",
+    "first_at",
+    "accepted_at",
+    "generation",
+    "expires_at",
+];
+
+/// A reply or record that does not have the expected format.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct UnexpectedReply(pub String);
+
+impl UnexpectedReply {
+    pub fn of(what: &impl std::fmt::Debug) -> Self {
+        Self(format!(
+            "unexpected record or reply from Redis: {what:.300?}"
+        ))
+    }
+}
+
+/// Formats a token as it is stored in a record.
+pub(super) fn token_text(token: ClaimToken) -> String {
+    match serde_json::to_value(token) {
+        Ok(Json::String(text)) => text,
+        other => unreachable!("a token must serialize as a string, not {other:?}"),
+    }
+}
+
+fn token(text: &str) -> Result<ClaimToken, UnexpectedReply> {
+    serde_json::from_value(Json::from(text)).map_err(|_| UnexpectedReply::of(&text))
+}
+
+/// Returns the hash fields and values for a claim.
+pub(super) fn fields(claim: &Claim) -> Vec<(&'static str, Cow<'_, str>)> {
+    // Destructure without `..`, so that adding a field to `Claim` causes a compile error here.
+    let Claim {
+        version,
+        state,
+        token,
+        lease_until,
+        first_at,
+        accepted_at,
+        generation,
+        group,
+        queue,
+        body_sha256,
+        response,
+        expires_at,
+    } = claim;
+    let mut fields: Vec<(&str, Cow<'_, str>)> = Vec::with_capacity(12);
+    fields.extend([
+        ("version", version.to_string().into()),
+        ("state", state.name().into()),
+        ("token", token_text(*token).into()),
+        ("lease_until", lease_until.to_string().into()),
+        ("first_at", first_at.to_string().into()),
+        ("generation", generation.to_string().into()),
+        ("group", group.into()),
+        ("queue", queue.into()),
+        ("body_sha256", body_sha256.into()),
+        ("expires_at", expires_at.to_string().into()),
+    ]);
+    let accepted_at = accepted_at.map(|at| at.to_string());
+    fields.extend(accepted_at.map(|at| ("accepted_at", at.into())));
+    // A response contains only strings and numbers, so serializing it cannot fail.
+    let response = response
+        .as_ref()
+        .map(|response| serde_json::to_string(response).unwrap_or_default());
+    fields.extend(response.map(|response| ("response", response.into())));
+    fields
+}
+
+/// Parses the reply of `HGETALL` as a claim.
+pub(super) fn claim(hash: &Value) -> Result<Claim, UnexpectedReply> {
+    let foreign = || UnexpectedReply::of(hash);
+    let Value::Array(flat) = hash else {
+        return Err(foreign());
+    };
+    let mut record = serde_json::Map::new();
+    for pair in flat.chunks_exact(2) {
+        let (field, value) = (text(&pair[0])?, text(&pair[1])?);
+        let value = match field {
+            "response" => serde_json::from_str(value).map_err(|_| foreign())?,
+            number if NUMBERS.contains(&number) => {
+                Json::from(value.parse::<u64>().map_err(|_| foreign())?)
+            }
+            _ => Json::from(value),
+        };
+        record.insert(field.to_owned(), value);
+    }
+    serde_json::from_value(Json::Object(record)).map_err(|_| foreign())
+}
+
+/// Parses the elements of the claim script's reply that follow the server time.
+pub(super) fn claimed(answer: &[Value]) -> Result<ClaimResult, UnexpectedReply> {
+    let foreign = || UnexpectedReply::of(&answer);
+    let (outcome, rest) = answer.split_first().ok_or_else(foreign)?;
+    match (text(outcome)?, rest) {
+        ("owner", [generation, group, queue, first_at, taken_over]) => {
+            Ok(ClaimResult::Owner(Grant {
+                generation: number(generation)?,
+                group: text(group)?.to_owned(),
+                queue: text(queue)?.to_owned(),
+                first_at: number(first_at)?,
+                taken_over: text(taken_over)? == "1",
+            }))
+        }
+        ("duplicate", [hash]) => Ok(ClaimResult::Duplicate(Box::new(claim(hash)?))),
+        ("other event", []) => Ok(ClaimResult::OtherEvent),
+        ("in flight", [left, owner]) => Ok(ClaimResult::InFlight {
+            lease_left: Duration::from_millis(number(left)?),
+            owner: token(text(owner)?)?,
+        }),
+        _ => Err(foreign()),
+    }
+}
+
+/// Splits a script's reply into its first element, which is the server time in milliseconds since the Unix epoch, and
+/// the remaining elements.
+pub(super) fn timed(answer: &Value) -> Result<(u64, &[Value]), UnexpectedReply> {
+    match answer {
+        Value::Array(parts) => match parts.split_first() {
+            Some((time, rest)) => Ok((number(time)?, rest)),
+            None => Err(UnexpectedReply::of(answer)),
+        },
+        _ => Err(UnexpectedReply::of(answer)),
+    }
+}
+
+pub(super) fn text(value: &Value) -> Result<&str, UnexpectedReply> {
+    match value {
+        Value::BulkString(bytes) => {
+            std::str::from_utf8(bytes).map_err(|_| UnexpectedReply::of(value))
+        }
+        Value::SimpleString(text) => Ok(text),
+        _ => Err(UnexpectedReply::of(value)),
+    }
+}
+
+fn number<N: std::str::FromStr>(value: &Value) -> Result<N, UnexpectedReply> {
+    text(value)?.parse().map_err(|_| UnexpectedReply::of(value))
+}
+
+#[cfg(test)]
+mod tests {
+    use hookgate_backend::delivery::Response;
+    use hookgate_backend::store::{ClaimState, RECORD_VERSION};
+
+    use super::*;
+
+    fn full() -> Claim {
+        Claim {
+            version: RECORD_VERSION,
+            state: ClaimState::Accepted,
+            token: ClaimToken::new(),
+            lease_until: 1_700_000_000_200,
+            first_at: 1_700_000_000_000,
+            accepted_at: Some(1_700_000_000_100),
+            generation: 3,
+            group: "7".into(),
+            queue: "ünïcode".into(),
+            body_sha256: "00".repeat(32),
+            response: Some(Response {
+                status: Some(204),
+                headers: vec![("x-a".into(), "b".into())],
+                body: vec![0xff, 0, b'\n'].into(),
+            }),
+            expires_at: 1_700_000_060,
+        }
+    }
+
+    fn hash(claim: &Claim) -> Value {
+        let flat = fields(claim).into_iter().flat_map(|(field, value)| {
+            let flat = [field.to_owned(), value.into_owned()];
+            flat.map(|text| Value::BulkString(text.into_bytes()))
+        });
+        Value::Array(flat.collect())
+    }
+
+    #[test]
+    fn a_record_comes_back_as_it_was() {
+        let open = Claim {
+            accepted_at: None,
+            response: None,
+            state: ClaimState::Processing,
+            ..full()
+        };
+        for record in [full(), open] {
+            assert_eq!(claim(&hash(&record)), Ok(record));
+        }
+    }
+
+    #[test]
+    fn a_record_is_readable_by_a_person() {
+        let full = full();
+        let record = fields(&full);
+        let value = |name: &str| {
+            let found = record.iter().find(|(field, _)| *field == name);
+            found.map(|(_, value)| &**value)
+        };
+        assert_eq!(value("state"), Some("accepted"));
+        assert_eq!(value("first_at"), Some("1700000000000"));
+        assert_eq!(value("group"), Some("7"));
+    }
+
+    #[test]
+    fn the_owner_of_a_running_lease_is_told_with_what_is_left() {
+        let owner = ClaimToken::new();
+        let answer = ["in flight", "150", &token_text(owner)];
+        let answer = answer.map(|text| Value::BulkString(text.into()));
+        assert_eq!(
+            claimed(&answer),
+            Ok(ClaimResult::InFlight {
+                lease_left: Duration::from_millis(150),
+                owner,
+            })
+        );
+    }
+
+    #[test]
+    fn what_is_no_record_is_an_error() {
+        let wrong = Value::Array(vec![Value::BulkString(b"state".to_vec()), Value::Nil]);
+        assert!(claim(&wrong).is_err());
+        assert!(claim(&Value::Array(Vec::new())).is_err());
+        assert!(timed(&Value::Nil).is_err());
+        assert!(claimed(&[Value::BulkString(b"owner".to_vec())]).is_err());
+    }
+
+    #[test]
+    fn the_servers_time_is_told_from_its_answer() {
+        let answer = Value::Array(vec![
+            Value::BulkString(b"1700000000123".to_vec()),
+            Value::BulkString(b"kept".to_vec()),
+        ]);
+        let (time, rest) = timed(&answer).unwrap();
+        assert_eq!((time, rest.len()), (1_700_000_000_123, 1));
+    }
+}

@@ -1,0 +1,188 @@
+//! Runs the management API in this process: follows the control store, and finishes the deletion of tenants.
+
+pub(super) mod check;
+mod deletion;
+mod host;
+mod providers;
+pub(super) mod records;
+
+use std::sync::Arc;
+use std::time::{Duration, UNIX_EPOCH};
+
+use hookgate_console::Console;
+use hookgate_consumer::hosted::ParkingHandle;
+use hookgate_control::{Api, ControlSettings, Follower, Host as _};
+use hookgate_ingest::pipeline::Gateway;
+use hookgate_listeners::readiness::{HealthProblems, Readiness};
+use hookgate_plugin_host::Sandbox;
+use hookgate_process::clock::{Clock as _, SystemClock};
+use hookgate_settings::{Role, Severity};
+use hookgate_telemetry::target;
+use host::TenantHost;
+use records::ControlRecords;
+use tokio::runtime::Runtime;
+use tokio::time::sleep;
+
+use super::backends::Backends;
+use super::worker::WorkerHost;
+use super::{ActiveConfig, ServiceError};
+
+/// The interval at which problems are reported and deletions are continued.
+const TICK: Duration = Duration::from_secs(1);
+
+/// The management API, and the tenants that it defines.
+pub(super) struct ApiService {
+    pub handler: Arc<Api>,
+    /// Serves the listener, and passes the requests under `/api` to `handler`.
+    pub console: Arc<Console>,
+    pub follower: Follower,
+    host: Arc<TenantHost>,
+    records: ControlRecords,
+}
+
+impl ApiService {
+    /// Applies all tenants of the control store or of its snapshot, if the API is on. This function blocks.
+    pub fn start(
+        active: &Arc<ActiveConfig>,
+        control: Option<ControlSettings>,
+        sandbox: &Arc<Sandbox>,
+        gateway: &Arc<Gateway<Backends>>,
+        (worker, remote_parking): (&WorkerHost, Option<ParkingHandle>),
+        runtime: &Runtime,
+    ) -> Result<Option<Arc<Self>>, ServiceError> {
+        let settings = &active.loaded.settings;
+        let Some((api, control)) = settings.api.as_ref().zip(control) else {
+            return Ok(None);
+        };
+        let parking = worker
+            .slot
+            .get()
+            .map(ParkingHandle::of)
+            .or_else(|| remote_parking.clone());
+        let (records, expected) = runtime.block_on(ControlRecords::read(settings, parking));
+        let snapshot = api.directory.join(match settings.role {
+            Role::Worker => records::WORKER_SNAPSHOT,
+            Role::All | Role::Gateway => records::SNAPSHOT,
+        });
+        let host = Arc::new(TenantHost::new(
+            Arc::clone(active),
+            control,
+            Arc::clone(sandbox),
+            gateway,
+            &worker.slot,
+            remote_parking,
+        ));
+        let (clock, metrics) = (
+            Arc::clone(&gateway.clock),
+            gateway.telemetry.control_metrics(),
+        );
+        let follower = Follower::start(
+            Arc::clone(&host) as _,
+            snapshot,
+            expected,
+            Arc::clone(&clock),
+            metrics.clone(),
+        );
+        let follower = follower.map_err(|error| ServiceError::because(&error))?;
+        worker.follow(follower.clone());
+        let handler = Arc::new(Api::new(
+            Arc::clone(&host) as _,
+            follower.clone(),
+            Arc::clone(&clock),
+            metrics.clone(),
+        ));
+        Ok(Some(Arc::new(Self {
+            console: Arc::new(Console::new(Arc::clone(&handler), clock, metrics)),
+            handler,
+            follower,
+            host,
+            records,
+        })))
+    }
+
+    /// Rejects a reload that would move the store, take over a tenant of the API, or drop a key that tenants need. If the store is
+    /// unreachable, the reload is accepted. This method blocks.
+    pub fn judge(&self, control: &ControlSettings) -> Result<(), String> {
+        let before = self.host.settings();
+        if control.location.to_string() != before.location.to_string() {
+            return Err(format!(
+                "the control store cannot move from {} to {} without a restart",
+                before.location, control.location
+            ));
+        }
+        let has_new_tenant = control
+            .file_tenants
+            .keys()
+            .any(|name| !before.file_tenants.contains_key(name));
+        if !has_new_tenant && before.keys.ids().eq(control.keys.ids()) {
+            return Ok(());
+        }
+        let mut errors = check::problems(control);
+        errors.retain(|problem| problem.severity == Severity::Error);
+        if !errors.is_empty() {
+            let known = check::problems(&before);
+            errors.retain(|error| !known.contains(error));
+        }
+        errors
+            .first()
+            .map_or(Ok(()), |error| Err(error.to_string()))
+    }
+
+    /// Applies a reload. The tenants are built again in the background.
+    pub fn configure(&self, active: Arc<ActiveConfig>, control: ControlSettings) {
+        if control.audit_retention < self.host.settings().audit_retention {
+            let now = Duration::from_millis(SystemClock.wall_ms());
+            let cutoff = UNIX_EPOCH + now.saturating_sub(control.audit_retention);
+            tracing::warn!(
+                target: target::RELOAD,
+                "`api.audit_retention` was shortened, so the audit records from before {} are deleted",
+                humantime::format_rfc3339_seconds(cutoff)
+            );
+        }
+        self.host.configure(active, control);
+        self.follower.rebuild();
+    }
+
+    /// Sets the defaults of `api.ingress_url` and `api.console_url`.
+    pub fn listens_at(&self, ingress: String, api: String) {
+        self.host.listener_url.get_or_init(|| ingress);
+        self.host.api_listener_url.get_or_init(|| api);
+    }
+
+    /// Passes the state of the control store to `/readyz` and the history.
+    pub fn report(&self, gateway: &Gateway<Backends>, readiness: &Readiness) {
+        let context = self.host.context.load();
+        let settings = &context.active.loaded.settings;
+        let mut all = self.follower.troubles();
+        let is_grave = settings.role != Role::Worker
+            && settings.sources.is_empty()
+            && !self.follower.has_loaded();
+        if is_grave {
+            all.push(
+                "this gateway has no sources until it has loaded the tenants of the management API"
+                    .into(),
+            );
+        }
+        readiness.control_trouble(HealthProblems { all, is_grave });
+        // The history is usually in the same database, where new tables would make a restore fail.
+        let is_shared = settings.api.as_ref().is_some_and(|api| api.is_shared);
+        gateway
+            .history
+            .await_restore(is_shared && self.follower.is_unreachable());
+    }
+
+    /// Reports problems, records the control store, and finishes deletions. Never returns.
+    pub async fn watch(&self, gateway: &Gateway<Backends>, readiness: &Readiness) {
+        let report = async {
+            loop {
+                self.report(gateway, readiness);
+                sleep(TICK).await;
+            }
+        };
+        tokio::join!(
+            report,
+            deletion::run(self, gateway),
+            self.records.maintain(&self.follower)
+        );
+    }
+}

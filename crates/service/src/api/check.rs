@@ -1,0 +1,95 @@
+//! The part of `hookgate check` that inspects the control store. It changes nothing.
+
+use data_encoding::HEXLOWER;
+use hookgate_control::{ControlError, ControlSettings, ControlStore, PluginVersion};
+use hookgate_providers::registry::{PinnedDigests, Registry};
+use hookgate_settings::problem::KeyPath;
+use hookgate_settings::{LoadedConfig, Problem};
+
+use super::records::expected_control_store;
+
+/// Returns the problems with the store, and with its tenants' names and keys. This function blocks.
+pub(crate) fn problems(control: &ControlSettings) -> Vec<Problem> {
+    inspect(control).unwrap_or_else(|error| unusable(&error))
+}
+
+/// Like [`problems`], but first compares the store with its records.
+pub(crate) fn all_problems(loaded: &LoadedConfig, control: &ControlSettings) -> Vec<Problem> {
+    match expected_control_store(loaded).map(|expected| expected.check(&control.location)) {
+        Ok(Ok(())) => problems(control),
+        Ok(Err(error)) => unusable(&error),
+        Err(error) => unusable(&error),
+    }
+}
+
+/// Returns only a warning, because a gateway starts without its store.
+fn unusable(error: &dyn std::error::Error) -> Vec<Problem> {
+    vec![Problem::warning(
+        KeyPath::new(&["api"]),
+        format!("the control store cannot be used: {error}"),
+    )]
+}
+
+/// Returns the uploaded plugins that the configuration keeps from being used. This function blocks.
+pub(crate) fn plugin_problems(
+    control: &ControlSettings,
+    registry: &Registry,
+    pins: &PinnedDigests,
+) -> Vec<Problem> {
+    // `problems` reports an unusable store.
+    let store = ControlStore::open_existing(&control.location)
+        .ok()
+        .flatten();
+    let uploads = store
+        .and_then(|store| store.plugins().ok())
+        .unwrap_or_default();
+    let problem = |(name, upload): (String, PluginVersion)| {
+        if let Some(file) = registry.file(&name) {
+            let what = format!("{} overrides the uploaded plugin `{name}`", file.display());
+            return Some(
+                Problem::warning(KeyPath::new(&["plugins", "directory"]), what)
+                    .hint("remove the file, or delete the upload"),
+            );
+        }
+        (HEXLOWER.encode(pins.get(&name)?) != upload.digest).then(|| {
+            let what = format!(
+                "the uploaded plugin has the SHA-256 {}, so its sources respond with 503",
+                upload.digest
+            );
+            Problem::error(KeyPath::new(&["plugins", "pinned", &name]), what)
+                .hint("pin that digest, or roll the plugin back")
+        })
+    };
+    uploads.into_iter().filter_map(problem).collect()
+}
+
+fn inspect(control: &ControlSettings) -> Result<Vec<Problem>, ControlError> {
+    let Some(store) = ControlStore::open_existing(&control.location)? else {
+        return Ok(Vec::new());
+    };
+    let (mut problems, at) = (Vec::new(), || KeyPath::new(&["api", "encryption_keys"]));
+    for (id, tenants) in store.tenants_by_key()? {
+        match control.keys.ids().position(|known| known == id) {
+            Some(0) => {}
+            Some(_) => problems.push(
+                Problem::note(at(), format!("the key {id} is not the first, and still encrypts tenants: {tenants}"))
+                    .hint("once all processes have the new key, call POST /api/v1/encryption-keys/reencrypt"),
+            ),
+            None => problems.push(
+                Problem::error(at(), format!("the key {id} is missing, but encrypts tenants: {tenants}")).hint("add that key again"),
+            ),
+        }
+    }
+    for name in store
+        .tenant_names()?
+        .iter()
+        .filter(|name| control.file_tenants.contains_key(*name))
+    {
+        let problem = Problem::error(
+            KeyPath::new(&["tenants", name]),
+            "the management API also defines this tenant",
+        );
+        problems.push(problem.hint("choose another name"));
+    }
+    Ok(problems)
+}

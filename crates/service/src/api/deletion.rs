@@ -1,0 +1,150 @@
+//! The job that removes the parked events, backlogs and history of deleted tenants.
+//!
+//! Every step can be repeated, so any number of processes may run the job at once, and any of them may die.
+
+use std::collections::{HashMap, HashSet};
+use std::error::Error;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use hookgate_control::{Deletion, Host as _};
+use hookgate_history::{HistoryError, StoreThread};
+use hookgate_ingest::pipeline::Gateway;
+use hookgate_process::clock::Clock;
+use hookgate_process::outage::OutageLog;
+use hookgate_settings::Settings;
+use hookgate_telemetry::target;
+use tokio::time::sleep;
+
+use super::{ApiService, TICK};
+use crate::backends::Backends;
+
+/// The time after a deletion from which no gateway accepts the tenant's events any more, in milliseconds.
+const SETTLE: u64 = 3000;
+
+/// The monotonic times at which recent deletions were first seen, by tenant and time of deletion.
+#[derive(Default)]
+struct RecentDeletions(HashMap<(String, u64), Duration>);
+
+impl RecentDeletions {
+    /// Returns whether [`SETTLE`] has passed on either clock. The wall clock may have been set back.
+    fn has_settled(&mut self, tenant: &str, deleted_at: u64, clock: &dyn Clock) -> bool {
+        let id = (tenant.to_owned(), deleted_at);
+        if deleted_at + SETTLE <= clock.wall_ms() {
+            self.0.remove(&id);
+            return true;
+        }
+        let now = clock.monotonic();
+        *self.0.entry(id).or_insert(now) + Duration::from_millis(SETTLE) <= now
+    }
+}
+
+/// Returns whether a process on another machine can finish a job without reaching all of this machine's data.
+fn has_private_data(settings: &Settings) -> bool {
+    let sections = &settings.worker.sections;
+    let has_parking = sections.delivers() && sections.parking_directory().is_some();
+    settings.api.as_ref().is_some_and(|api| api.is_shared)
+        && (has_parking || sections.history_directory().is_some())
+}
+
+/// Finishes deletions. Never returns.
+pub(super) async fn run(api: &ApiService, gateway: &Gateway<Backends>) {
+    let (outage, mut purged) = (OutageLog::new(Arc::clone(&gateway.clock)), HashSet::new());
+    let mut recent = RecentDeletions::default();
+    loop {
+        sleep(TICK).await;
+        let (now, repeats) = (
+            gateway.clock.wall_ms(),
+            has_private_data(&api.host.context.load().active.loaded.settings),
+        );
+        for deletion in api.follower.deletions(now) {
+            let (tenant, id) = (
+                &deletion.tenant,
+                (deletion.tenant.clone(), deletion.reserved_until),
+            );
+            if !recent.has_settled(tenant, deletion.updated_at, &*gateway.clock)
+                || (deletion.is_finished && !repeats)
+                || purged.contains(&id)
+            {
+                continue;
+            }
+            match Box::pin(purge(api, gateway, &deletion)).await {
+                Ok(true) => {
+                    tracing::info!(target: target::MONITOR, tenant, "the data of a deleted tenant has been removed");
+                    purged.insert(id);
+                }
+                Ok(false) => {}
+                Err(error) => {
+                    if let Some(line) = outage.failed("purge") {
+                        tracing::warn!(
+                            target: target::MONITOR, tenant, %error, left_out = line.left_out,
+                            "the data of a deleted tenant cannot be removed yet"
+                        );
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// Returns whether this process has nothing more to do for the deletion.
+async fn purge(
+    api: &ApiService,
+    gateway: &Gateway<Backends>,
+    deletion: &Deletion,
+) -> Result<bool, Box<dyn Error + Send + Sync>> {
+    let (host, slot, tenant) = (&api.host, api.host.worker.upgrade(), &deletion.tenant);
+    // The file may have taken the name since, and its tenant's data must stay.
+    if !host.settings().file_tenants.contains_key(tenant) {
+        let is_empty = match slot.as_deref().and_then(OnceLock::get) {
+            Some(worker) => worker.purge_tenant(tenant).await?,
+            // If there are workers, one of them finishes the job.
+            None => {
+                deletion.is_finished
+                    || !host
+                        .context
+                        .load()
+                        .active
+                        .loaded
+                        .settings
+                        .worker
+                        .sections
+                        .delivers()
+            }
+        };
+        if !is_empty {
+            return Ok(false);
+        }
+        let name = tenant.clone();
+        // Records from before the deletion are in the future if the clock was set back since.
+        let now = gateway.clock.wall_ms().max(deletion.updated_at + SETTLE);
+        let history = StoreThread::spawn(gateway.history.clone())?;
+        match history
+            .call(move |store| store.erase_tenant(&name, now, drop))
+            .await
+        {
+            Ok(_) | Err(HistoryError::Off) => {}
+            Err(error) => return Err(error.into()),
+        }
+    }
+    let (handler, name) = (Arc::clone(&api.handler), tenant.clone());
+    tokio::task::spawn_blocking(move || handler.finish_deletion(&name)).await??;
+    Ok(true)
+}
+
+#[cfg(test)]
+mod tests {
+    use hookgate_ingest::testing::NOON;
+    use hookgate_process::clock::ManualClock;
+
+    use super::*;
+
+    #[test]
+    fn a_deletion_settles_after_the_clock_was_set_back() {
+        let clock = ManualClock::at(NOON - 3_600_000);
+        let mut recent = RecentDeletions::default();
+        assert!(!recent.has_settled("acme", NOON, &*clock));
+        clock.advance(Duration::from_millis(SETTLE));
+        assert!(recent.has_settled("acme", NOON, &*clock));
+    }
+}

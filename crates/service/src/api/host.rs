@@ -1,0 +1,322 @@
+//! Validates and runs the tenants of the management API, with this process's plugins, gateway and worker.
+
+mod delivery;
+mod plugins;
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
+use std::time::Duration;
+
+use arc_swap::ArcSwap;
+use hookgate_backend::delivery::Name;
+use hookgate_consumer::hosted::{ParkingHandle, TenantMode, WorkerInstance};
+use hookgate_control::{
+    ControlSettings, Host, Location, Provider, TenantChange, TenantConfig, TenantState, Validation,
+};
+use hookgate_history::Recorder;
+use hookgate_ingest::pipeline::Gateway;
+use hookgate_ingest::tenants::{Source, TenantQuota, Tenants};
+use hookgate_listeners::admin::WorkerSlot;
+use hookgate_plugin_host::{Plugin as _, Sandbox};
+use hookgate_providers::registry::Registry;
+use hookgate_providers::uploads::{Upload, Uploads};
+use hookgate_settings::api::ApiSettings;
+use hookgate_settings::{Role, Severity};
+use hookgate_telemetry::{Telemetry, target};
+use plugins::TenantPlugins;
+
+use super::providers;
+use crate::ActiveConfig;
+use crate::backends::Backends;
+
+/// One version of the configuration, with the built-in plugins that tenants have needed since.
+pub(super) struct TenantContext {
+    pub active: Arc<ActiveConfig>,
+    control: Arc<ControlSettings>,
+    sandbox: Arc<Sandbox>,
+    plugins: Mutex<Registry>,
+    providers: OnceLock<Vec<Provider>>,
+}
+
+pub(super) struct TenantHost {
+    pub context: ArcSwap<TenantContext>,
+    /// The follower's thread holds this host, and must not keep the databases of the gateway and the worker open.
+    gateway: Weak<Gateway<Backends>>,
+    pub worker: Weak<OnceLock<WorkerInstance>>,
+    /// The parking store, if its workers are other processes.
+    remote_parking: Option<ParkingHandle>,
+    uploads: ArcSwap<Uploads>,
+    /// The upload that was last checked, so that it need not be compiled again.
+    staged: Mutex<Option<Arc<Upload>>>,
+    pub listener_url: OnceLock<String>,
+    pub api_listener_url: OnceLock<String>,
+    /// Each tenant's latest quota. It outlasts the sources, so that deleting them does not refill it.
+    quotas: Mutex<HashMap<Name, Arc<TenantQuota>>>,
+}
+
+impl TenantContext {
+    fn new(
+        active: Arc<ActiveConfig>,
+        control: ControlSettings,
+        sandbox: Arc<Sandbox>,
+        compiled: &Registry,
+    ) -> Self {
+        Self {
+            plugins: Mutex::new(active.registry.fork(compiled)),
+            active,
+            control: Arc::new(control),
+            sandbox,
+            providers: OnceLock::new(),
+        }
+    }
+
+    fn plugins(&self) -> std::sync::MutexGuard<'_, Registry> {
+        self.plugins.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl TenantHost {
+    pub fn new(
+        active: Arc<ActiveConfig>,
+        control: ControlSettings,
+        sandbox: Arc<Sandbox>,
+        gateway: &Arc<Gateway<Backends>>,
+        worker: &WorkerSlot,
+        remote_parking: Option<ParkingHandle>,
+    ) -> Self {
+        Self {
+            context: ArcSwap::from_pointee(TenantContext::new(
+                active,
+                control,
+                sandbox,
+                &Registry::default(),
+            )),
+            gateway: Arc::downgrade(gateway),
+            worker: Arc::downgrade(worker),
+            remote_parking,
+            uploads: ArcSwap::default(),
+            staged: Mutex::default(),
+            listener_url: OnceLock::new(),
+            api_listener_url: OnceLock::new(),
+            quotas: Mutex::default(),
+        }
+    }
+
+    pub fn configure(&self, active: Arc<ActiveConfig>, control: ControlSettings) {
+        let before = self.context.load_full();
+        let context = TenantContext::new(
+            active,
+            control,
+            Arc::clone(&before.sandbox),
+            &before.plugins(),
+        );
+        self.context.store(Arc::new(context));
+    }
+
+    /// Returns a configured URL, or else that of its listener.
+    fn url(
+        &self,
+        configured: fn(&ApiSettings) -> &Option<String>,
+        listener: &OnceLock<String>,
+    ) -> String {
+        let context = self.context.load();
+        let api = context.active.loaded.settings.api.as_ref();
+        let url = api
+            .and_then(|api| configured(api).as_ref())
+            .or(listener.get());
+        url.cloned().unwrap_or_default()
+    }
+
+    fn recorder(&self) -> Option<Recorder> {
+        Some(self.gateway.upgrade()?.history.clone())
+    }
+
+    /// Returns the plugins with which tenants are built now.
+    fn plugins(&self) -> TenantPlugins {
+        TenantPlugins {
+            context: self.context.load_full(),
+            uploads: self.uploads.load_full(),
+        }
+    }
+
+    fn keep_quota(&self, tenant: &Name, sources: &[Source], exists: bool) {
+        let mut quotas = self.quotas.lock().unwrap_or_else(PoisonError::into_inner);
+        match sources.first() {
+            Some(source) => drop(
+                quotas
+                    .insert(tenant.clone(), Arc::clone(&source.quota))
+                    .inspect(|before| source.quota.follow(before)),
+            ),
+            None if !exists => drop(quotas.remove(tenant)),
+            None => {}
+        }
+    }
+}
+
+/// Replaces a tenant's sources.
+fn serve(gateway: &Gateway<Backends>, tenant: &Name, sources: Vec<Source>, version: u64) {
+    let sources = sources.into_iter().map(|source| {
+        Arc::new(Source {
+            tenant_version: Some(version),
+            ..source
+        })
+    });
+    let sources: Vec<_> = sources.collect();
+    sources
+        .iter()
+        .cloned()
+        .collect::<Tenants>()
+        .follow(&gateway.tenants.load());
+    let before = gateway
+        .tenants
+        .rcu(|tenants| tenants.with_managed(tenant, &sources));
+    let now = gateway.tenants.load();
+    for removed in before
+        .managed(tenant)
+        .filter(|old| now.find(tenant.as_str(), old.name.as_str()).is_none())
+    {
+        gateway.telemetry.remove_source(&removed.metrics);
+    }
+}
+
+impl Host for TenantHost {
+    fn settings(&self) -> Arc<ControlSettings> {
+        Arc::clone(&self.context.load().control)
+    }
+
+    fn ingress_url(&self) -> String {
+        self.url(|api| &api.ingress_url, &self.listener_url)
+    }
+
+    fn console_url(&self) -> String {
+        self.url(|api| &api.console_url, &self.api_listener_url)
+    }
+
+    fn providers(&self) -> Vec<Provider> {
+        let TenantPlugins { context, uploads } = self.plugins();
+        let installed =
+            (context.providers).get_or_init(|| providers::all(&context.active.registry));
+        let uploaded = uploads
+            .0
+            .keys()
+            .filter_map(|name| uploads.provider(name, &*context)?.ok());
+        let mut all: Vec<_> = uploaded
+            .map(|plugin| providers::describe(plugin.manifest().clone()))
+            .collect();
+        all.extend_from_slice(installed);
+        all.sort_by(|a, b| a.name.cmp(&b.name));
+        all.dedup_by(|a, b| a.name == b.name);
+        all
+    }
+
+    fn provider_names(&self) -> Vec<String> {
+        let TenantPlugins { context, uploads } = self.plugins();
+        let is_usable = |name: &&str| matches!(uploads.provider(name, &*context), Some(Ok(_)));
+        let mut names = context.active.registry.provider_names();
+        names.extend(uploads.0.keys().map(String::as_str).filter(is_usable));
+        names.into_iter().map(str::to_owned).collect()
+    }
+
+    fn provider(&self, name: &str) -> Option<Provider> {
+        let TenantPlugins { context, uploads } = self.plugins();
+        Some(providers::describe(
+            match uploads.provider(name, &*context) {
+                Some(Ok(plugin)) => plugin.manifest().clone(),
+                _ => context.active.registry.manifest(name)?,
+            },
+        ))
+    }
+
+    fn history(&self) -> (u64, Option<Location>) {
+        self.recorder()
+            .map(|recorder| recorder.location())
+            .unwrap_or_default()
+    }
+
+    fn validate(&self, config: &TenantConfig) -> Validation {
+        let plugins = self.plugins();
+        let queue = self
+            .gateway
+            .upgrade()
+            .map(|gateway| gateway.queue_limits.load_full())
+            .unwrap_or_default();
+        let loaded = &plugins.context.active.loaded;
+        let mut tenant = loaded.api_tenant(config);
+        let sources = plugins.sources(config, &mut tenant, &Telemetry::default());
+        loaded.tenant_plan(config, &mut tenant);
+        if let Some(retention) = queue.retention {
+            tenant
+                .problems
+                .extend(loaded.outlives_for(&tenant.sources, retention).0);
+        }
+        let own = sources
+            .iter()
+            .flat_map(|source| [source.policy.claim_ttl, source.policy.content_ttl]);
+        Validation {
+            problems: tenant.problems.iter().cloned().collect(),
+            claim_ttl: own
+                .chain(loaded.settings.claim_ttl)
+                .fold(queue.claims_live, Duration::max),
+        }
+    }
+
+    fn apply(
+        &self,
+        TenantChange {
+            config,
+            state,
+            version,
+        }: TenantChange,
+    ) {
+        let plugins = self.plugins();
+        let loaded = &plugins.context.active.loaded;
+        let mut tenant = loaded.api_tenant(&config);
+        let settings = std::mem::take(&mut tenant.sources);
+        // The worker is first, so that a new source's events find their routes.
+        if let Some(worker) = self.worker.upgrade().as_deref().and_then(OnceLock::get) {
+            let mode = state.map(|state| match state {
+                TenantState::Active => TenantMode::Deliver,
+                TenantState::Paused | TenantState::Disabled => TenantMode::Hold,
+                TenantState::Deleting | TenantState::Deleted => TenantMode::Discard,
+            });
+            match mode {
+                Some(mode) => worker.set_tenant(
+                    &config.name,
+                    loaded.tenant_plan(&config, &mut tenant),
+                    mode,
+                    version,
+                ),
+                None => worker.remove_tenant(&config.name),
+            }
+        }
+        let gateway = self
+            .gateway
+            .upgrade()
+            .filter(|_| loaded.settings.role != Role::Worker);
+        if let Some((gateway, name)) = gateway.zip(Name::new(&config.name)) {
+            if state.is_some_and(TenantState::is_enabled) {
+                tenant.sources = settings;
+            }
+            let sources = plugins.sources(&config, &mut tenant, &gateway.telemetry);
+            self.keep_quota(
+                &name,
+                &sources,
+                state.is_some_and(|state| !state.is_deleted()),
+            );
+            serve(&gateway, &name, sources, version);
+        }
+        let errors = tenant
+            .problems
+            .iter()
+            .filter(|problem| problem.severity == Severity::Error);
+        for problem in errors.filter(|problem| {
+            problem
+                .path
+                .keys()
+                .first()
+                .is_some_and(|table| table == "tenants")
+        }) {
+            tracing::error!(target: target::RELOAD, "a tenant of the management API has a problem: {problem}");
+        }
+    }
+}

@@ -1,0 +1,296 @@
+//! Runs the management API's operations on destinations and parked keys. The worker may be another process, with which this
+//! one shares only the parking store.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::OnceLock;
+
+use async_trait::async_trait;
+use data_encoding::BASE64;
+use hookgate_consumer::event::Event;
+use hookgate_consumer::hosted::preview::Audience;
+use hookgate_consumer::hosted::{
+    DetailedReport, ParkingHandle, SampleResult, SkippedPart, StoredDestination,
+};
+use hookgate_consumer::parking::command::{Command, CommandKind, KeyFilter, Row};
+use hookgate_consumer::parking::{self, KeyState, ParkingError};
+use hookgate_control::{
+    DeliveryError, DeliveryHost, DestinationStatus, EventPreview, ParkedAction, ParkedEvent,
+    ParkedKey, ParkedPage, ParkedRequest, PreviewInput, QueueStatus, RouteCoverage, SkippedItem,
+    TenantConfig, TestResult, Timestamp,
+};
+use hookgate_process::clock::millis;
+
+use super::TenantHost;
+use crate::preview::describe;
+
+/// The number of bytes of each body in a preview.
+const MAX_PREVIEW_BODY: usize = 64 << 10;
+
+const NO_PARKING: &str = "this gateway cannot reach the workers' parking store\n\
+    hint: set `parking.table` or `parking.database` and restart it, or use the `hookgate` commands on a worker's machine";
+
+const UNTESTABLE: &str = "this is not an HTTP destination, or it is in the file and this gateway runs no worker\n\
+    hint: use `hookgate destinations test` or `hookgate check`";
+
+#[expect(clippy::needless_pass_by_value, reason = "the argument of `map_err`")]
+fn failed(error: ParkingError) -> DeliveryError {
+    DeliveryError::Store(error.to_string())
+}
+
+impl TenantHost {
+    fn parking(&self) -> Result<ParkingHandle, DeliveryError> {
+        let local = self
+            .worker
+            .upgrade()
+            .and_then(|slot| slot.get().map(ParkingHandle::of));
+        (local.or_else(|| self.remote_parking.clone()))
+            .ok_or(DeliveryError::Unsupported(NO_PARKING))
+    }
+}
+
+fn destination_status(stored: &StoredDestination) -> DestinationStatus {
+    DestinationStatus {
+        paused: stored.paused_since.is_some(),
+        paused_since: stored.paused_since.map(Timestamp),
+        backlog_events: stored.events,
+        backlog_since: stored.oldest.map(Timestamp),
+    }
+}
+
+fn test_result(result: SampleResult) -> TestResult {
+    let (error, hint) = (result.failure)
+        .map(|failure| (failure.message, failure.hint.to_owned()))
+        .unzip();
+    TestResult {
+        delivered: error.is_none(),
+        status: result.status.map(u16::from),
+        latency_ms: millis(result.elapsed),
+        error,
+        hint,
+    }
+}
+
+fn parked_event(parking::ParkedEvent { event, failed, .. }: parking::ParkedEvent) -> ParkedEvent {
+    let body =
+        Event::read(&event.whole()).map(|received| String::from_utf8(received.body.into_owned()));
+    ParkedEvent {
+        id: event.id().to_owned(),
+        kind: event.kind().to_owned(),
+        destination: failed.as_ref().map(|failed| failed.destination.clone()),
+        attempts: failed.as_ref().map(|failed| failed.attempts),
+        error: failed.map(|failed| failed.error),
+        body_base64: body
+            .iter()
+            .find_map(|text| Some(BASE64.encode(text.as_ref().err()?.as_bytes()))),
+        body: body.ok().and_then(Result::ok),
+        large_body_bytes: event.whole().object().map(|object| object.body_size),
+    }
+}
+
+fn skipped_item(part: &SkippedPart) -> Option<SkippedItem> {
+    let item = part.item?;
+    Some(SkippedItem {
+        destination: part.destination.clone()?,
+        number: item.number,
+        count: item.count,
+    })
+}
+
+fn parked_key(row: Row, skipped: &[SkippedPart]) -> ParkedKey {
+    let own = skipped.iter().filter(|part| part.key == row.key);
+    let skipped_items = own.filter_map(skipped_item).collect();
+    let mut events: Vec<_> = row.all.into_iter().map(parked_event).collect();
+    if events.is_empty() {
+        events.push(ParkedEvent {
+            id: row.first,
+            kind: row.kind,
+            destination: row.destination,
+            error: row.error,
+            attempts: row.attempts,
+            ..ParkedEvent::default()
+        });
+    }
+    for event in &mut events {
+        event.destination.take_if(|name| name.is_empty());
+    }
+    let (tenant, source) = row
+        .source
+        .trim_start_matches('/')
+        .split_once('/')
+        .unwrap_or_default();
+    ParkedKey {
+        key: row.key,
+        retrying: row.state == KeyState::Retry,
+        since: Timestamp(row.since),
+        count: row.events,
+        tenant: tenant.to_owned(),
+        source: source.to_owned(),
+        events,
+        skipped_items,
+    }
+}
+
+#[async_trait]
+impl DeliveryHost for TenantHost {
+    async fn destination_status(&self, name: &str) -> Result<DestinationStatus, DeliveryError> {
+        let stored = self.parking()?.destination(name).await.map_err(failed)?;
+        Ok(destination_status(&stored))
+    }
+
+    async fn backlogs(&self) -> Result<BTreeMap<String, DestinationStatus>, DeliveryError> {
+        let stored = self
+            .parking()?
+            .destinations()
+            .await
+            .map_err(failed)?
+            .into_iter();
+        Ok(stored
+            .map(|(name, stored)| (name, destination_status(&stored)))
+            .collect())
+    }
+
+    async fn tenant_backlogs(&self, tenant: &str) -> Result<BTreeMap<String, u64>, DeliveryError> {
+        self.parking()?
+            .tenant_backlogs(tenant)
+            .await
+            .map_err(failed)
+    }
+
+    fn destinations_losing_routes(
+        &self,
+        before: &TenantConfig,
+        after: &TenantConfig,
+    ) -> BTreeSet<String> {
+        let context = self.context.load_full();
+        context
+            .active
+            .loaded
+            .destinations_losing_routes(before, after)
+    }
+
+    fn route_coverage(&self, tenant: &TenantConfig) -> RouteCoverage {
+        self.context
+            .load_full()
+            .active
+            .loaded
+            .route_coverage(tenant)
+    }
+
+    fn queue(&self) -> QueueStatus {
+        let status = self.gateway.upgrade().map(|gateway| QueueStatus {
+            depth: gateway.pressure.depth(),
+            low_water: gateway.pressure.limits().low_water,
+            high_water: gateway.pressure.limits().high_water,
+            pressure: gateway.pressure.level().name(),
+            disk_problem: gateway.disk_problem(),
+            spilled_events: gateway.spill_status().map(|spill| spill.events),
+            spilled_seconds: gateway.spill_status().map(|spill| spill.oldest_seconds),
+        });
+        status.unwrap_or_default()
+    }
+
+    async fn set_paused(&self, name: &str, is_paused: bool) -> Result<(), DeliveryError> {
+        match self.worker.upgrade().as_deref().and_then(OnceLock::get) {
+            Some(worker) => worker.set_paused(name, is_paused).await,
+            None => self.parking()?.set_paused(name, is_paused).await,
+        }
+        .map_err(failed)
+    }
+
+    async fn test_destination(
+        &self,
+        name: &str,
+        tenant: Option<TenantConfig>,
+    ) -> Result<TestResult, DeliveryError> {
+        let (context, slot) = (self.context.load_full(), self.worker.upgrade());
+        let result = match (tenant, slot.as_deref().and_then(OnceLock::get)) {
+            (Some(config), _) => {
+                // This reads the files that references name.
+                let plan = tokio::task::spawn_blocking(move || {
+                    let loaded = &context.active.loaded;
+                    loaded.tenant_plan(&config, &mut loaded.api_tenant(&config))
+                });
+                let plan = plan
+                    .await
+                    .map_err(|error| DeliveryError::Store(error.to_string()))?;
+                plan.test(name).await
+            }
+            (None, Some(worker)) => worker.test(name).await,
+            (None, None) => None,
+        };
+        result
+            .map(test_result)
+            .ok_or(DeliveryError::Unsupported(UNTESTABLE))
+    }
+
+    async fn preview(&self, input: PreviewInput) -> Result<EventPreview, String> {
+        let context = self.context.load_full();
+        let audience = match input.is_restricted {
+            true => Audience::Tenant,
+            false => Audience::Api,
+        };
+        let built = tokio::task::spawn_blocking(move || {
+            let loaded = &context.active.loaded;
+            (
+                loaded.previewer(&input.tenant, input.config.as_ref(), audience),
+                input,
+            )
+        });
+        let (previewer, input) = built
+            .await
+            .map_err(|_| "the preview was interrupted".to_owned())?;
+        let preview = previewer.run(&input.message, None).await?;
+        Ok(describe(preview, input.config.as_ref(), MAX_PREVIEW_BODY))
+    }
+
+    async fn parked(&self, request: ParkedRequest) -> Result<ParkedPage, DeliveryError> {
+        let command = Command {
+            what: match request.action {
+                None if request.events == 0 => CommandKind::List,
+                None => CommandKind::Show,
+                Some(ParkedAction::Retry) => CommandKind::Retry,
+                Some(ParkedAction::Stop) => CommandKind::Stop,
+                Some(ParkedAction::Skip) => CommandKind::Skip,
+                Some(ParkedAction::Drop) => CommandKind::Drop,
+            },
+            which: KeyFilter {
+                key: request.key,
+                source: request.source,
+                kind: request.kind,
+                ..KeyFilter::default()
+            },
+            id: None,
+            after: request.after,
+            limit: Some(request.limit),
+            events: Some(request.events),
+            dry_run: request.is_dry_run,
+            rate: request.rate,
+            who: request.who,
+            reason: request.reason,
+        };
+        let (parking, history) = (self.parking()?, self.recorder().unwrap_or_default());
+        let destinations = request.destinations.as_deref();
+        let report = match request.tenant.as_str() {
+            "" => {
+                parking
+                    .run(
+                        &command,
+                        destinations.and_then(<[_]>::first).map(String::as_str),
+                        history,
+                    )
+                    .await
+            }
+            tenant => {
+                parking
+                    .run_for_tenant(command, tenant, destinations, history)
+                    .await
+            }
+        };
+        let DetailedReport { report, skipped } = report.map_err(failed)?;
+        let rows = report.keys.into_iter();
+        Ok(ParkedPage {
+            items: rows.map(|row| parked_key(row, &skipped)).collect(),
+            next: report.next,
+        })
+    }
+}

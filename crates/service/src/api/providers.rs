@@ -1,0 +1,45 @@
+//! Describes the providers for clients of the management API.
+
+use hookgate_control::{Provider, ProviderOption, ProviderSecret};
+use hookgate_plugin_host::Manifest;
+use hookgate_plugin_host::manifest::SecretKind;
+use hookgate_providers::registry::Registry;
+
+pub(super) fn all(registry: &Registry) -> Vec<Provider> {
+    registry.manifests().into_iter().map(describe).collect()
+}
+
+pub(super) fn describe(manifest: Manifest) -> Provider {
+    let secrets = manifest.secrets.into_iter().map(|secret| ProviderSecret {
+        name: secret.name,
+        kind: match secret.kind {
+            SecretKind::Mac => "mac",
+            SecretKind::Token => "token",
+            SecretKind::PublicKey => "public-key",
+        },
+        required: secret.required,
+        description: secret.description,
+    });
+    // The gateway computes the options that list the names of keys.
+    let options = manifest
+        .options
+        .into_iter()
+        .filter(|option| option.names_of.is_none());
+    let options = options.map(|option| ProviderOption {
+        name: option.name,
+        required: option.required && option.default.is_none(),
+        default: option.default,
+        description: option.description,
+    });
+    Provider {
+        name: manifest.name,
+        version: manifest.version,
+        documentation: manifest.documentation,
+        notes: manifest.notes,
+        secrets: secrets.collect(),
+        options: options.collect(),
+        key_hosts: manifest.key_hosts,
+        needs_public_url: manifest.needs_public_url,
+        has_signed_handshake: manifest.challenge.is_some(),
+    }
+}

@@ -1,0 +1,424 @@
+//! Opens the claim store and queue that the configuration selects, and dispatches calls to them. No other module opens
+//! a backend.
+//!
+//! Every `match` lists all kinds, so adding a store or queue causes a compile error wherever it has to be handled.
+
+#![deny(clippy::wildcard_enum_match_arm)]
+
+use std::sync::Arc;
+
+use hookgate_aws as aws;
+use hookgate_aws_backend::dynamodb::DynamoStore;
+use hookgate_aws_backend::sqs::SqsQueue;
+use hookgate_backend::Backend;
+use hookgate_backend::delivery::{EventKey, Message};
+use hookgate_backend::inspect::{Finding, Inspect, Inspection, QueueFacts};
+use hookgate_backend::queue::consume::{Consume as _, QueueId};
+use hookgate_backend::queue::memory::MemoryQueue;
+use hookgate_backend::queue::{Browse, EventQueue, QueueDepth, QueueError, SendResult};
+use hookgate_backend::store::memory::MemoryStore;
+use hookgate_backend::store::{
+    Claim, ClaimRequest, ClaimResult, ClaimStore, ClaimToken, Release, ReopenRequest, Replication,
+    Settlement, StoreError,
+};
+use hookgate_embedded::Embedded;
+use hookgate_ingest::pipeline::Timing;
+use hookgate_process::clock::skew::ClockSkew;
+use hookgate_process::clock::{Deadline, SharedClock, SystemClock};
+use hookgate_redis::{RedisSettings, RedisStore};
+use hookgate_settings::secret::{Environment, SecretRef, password};
+use hookgate_settings::settings::{BackendSettings, QueueSettings, Settings, StoreSettings};
+use hookgate_telemetry::Telemetry;
+
+/// The maximum number of claims or messages in a memory backend, which drops the oldest beyond that. These backends
+/// exist for benchmarks, where unbounded growth would distort the results.
+const IN_MEMORY: usize = 16_384;
+
+/// A claim store of any supported kind.
+pub enum AnyStore {
+    Embedded(Arc<Embedded>),
+    Memory(MemoryStore),
+    DynamoDb(DynamoStore),
+    Redis(Box<RedisStore>),
+}
+
+impl AnyStore {
+    /// Returns the store's database if the queue can be kept in the same database.
+    fn database(&self) -> Option<&Arc<Embedded>> {
+        match self {
+            Self::Embedded(embedded) => Some(embedded),
+            Self::Memory(_) | Self::DynamoDb(_) | Self::Redis(_) => None,
+        }
+    }
+}
+
+/// A queue of any supported kind.
+pub(crate) enum AnyQueue {
+    Embedded(Arc<Embedded>),
+    Memory(MemoryQueue),
+    Sqs(Box<SqsQueue>),
+}
+
+/// A claim store and a queue, which may share one embedded database.
+pub struct Backends {
+    store: AnyStore,
+    queue: AnyQueue,
+    atomic: Option<Arc<Embedded>>,
+    /// The measured clock skew of each remote backend.
+    pub(crate) skews: Vec<Arc<ClockSkew>>,
+}
+
+/// The reason why the claim store or the queue could not be opened.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum BackendOpenError {
+    #[error(transparent)]
+    Embedded(#[from] hookgate_embedded::DatabaseOpenError),
+    #[error(transparent)]
+    Redis(#[from] hookgate_redis::RedisOpenError),
+    #[error("store.redis: {0}")]
+    Secret(String),
+    #[error(
+        "the queue is configured to use the store's database, but this kind of store cannot hold a queue"
+    )]
+    NoQueue,
+}
+
+/// The results of inspecting the backends. Each finding is paired with the configuration section that it concerns.
+pub(crate) struct BackendFindings {
+    pub(crate) findings: Vec<(&'static str, Finding)>,
+    pub queue: Option<QueueFacts>,
+}
+
+/// A resource that [`Backends::create`] has created, or that already existed.
+pub enum CreatedResource {
+    Table,
+    /// The queue and its dead-letter queue.
+    Queues,
+}
+
+impl Backends {
+    /// Opens the claim store and the queue. No request is sent to a remote backend yet.
+    pub async fn open(
+        settings: &BackendSettings,
+        secrets: &impl Environment,
+        clock: &SharedClock,
+        timing: &Timing,
+    ) -> Result<Self, BackendOpenError> {
+        let embedded = |path| {
+            let policy = settings.policy.clone();
+            let opened = Embedded::open_with(path, Arc::clone(clock), timing.window, policy);
+            opened.map(Arc::new)
+        };
+        let mut skews = Vec::new();
+        let mut compared = |backend| {
+            let skew = Arc::new(ClockSkew::of(backend));
+            skews.push(Arc::clone(&skew));
+            (skew, Arc::clone(clock))
+        };
+        let store = match &settings.store {
+            StoreSettings::Embedded { path } => AnyStore::Embedded(embedded(path)?),
+            StoreSettings::Memory => {
+                AnyStore::Memory(MemoryStore::keeping(Arc::clone(clock), IN_MEMORY))
+            }
+            StoreSettings::DynamoDb(dynamodb) => {
+                let shared = aws::configuration(&dynamodb.aws, dynamodb.timeout).await;
+                AnyStore::DynamoDb(DynamoStore::new(&shared, dynamodb, compared("dynamodb")))
+            }
+            StoreSettings::Redis(servers) => {
+                let read = |at: &Option<SecretRef>| {
+                    let password = at.as_ref().map(|at| password(at, secrets));
+                    password.transpose().map_err(BackendOpenError::Secret)
+                };
+                let redis = RedisSettings {
+                    password: read(&servers.password)?,
+                    sentinel_password: read(&servers.sentinel_password)?,
+                    ..servers.settings.clone()
+                };
+                let store = RedisStore::connect(redis, compared("redis").0)?;
+                AnyStore::Redis(Box::new(store))
+            }
+        };
+        let mut atomic = None;
+        let queue = match &settings.queue {
+            QueueSettings::Store => {
+                let database = store.database().ok_or(BackendOpenError::NoQueue)?;
+                atomic = Some(Arc::clone(database));
+                AnyQueue::Embedded(Arc::clone(database))
+            }
+            QueueSettings::Embedded { path } => AnyQueue::Embedded(embedded(path)?),
+            QueueSettings::Sqs(sqs) => {
+                let shared = aws::configuration(&sqs.aws, sqs.timeout).await;
+                AnyQueue::Sqs(Box::new(SqsQueue::new(&shared, sqs, compared("sqs"))))
+            }
+            QueueSettings::Memory => {
+                let clock = Arc::clone(clock);
+                AnyQueue::Memory(MemoryQueue::keeping(clock, timing.window, IN_MEMORY))
+            }
+        };
+        Ok(Self {
+            store,
+            queue,
+            atomic,
+            skews,
+        })
+    }
+
+    /// Opens only the remote backends. Commands use this while a gateway may be running, because that gateway owns the
+    /// embedded database.
+    pub async fn open_remote(
+        settings: &Settings,
+        secrets: &impl Environment,
+    ) -> Result<Self, BackendOpenError> {
+        let clock: SharedClock = Arc::new(SystemClock);
+        Self::open(
+            &settings.backend.remote_only(),
+            secrets,
+            &clock,
+            &settings.timing,
+        )
+        .await
+    }
+
+    /// Creates the DynamoDB table and SQS queues if they are missing, for use with an AWS emulator. Calls `report` for
+    /// each resource as soon as it exists.
+    pub async fn create(
+        settings: &Settings,
+        secrets: &impl Environment,
+        mut report: impl FnMut(CreatedResource),
+    ) -> Result<(), String> {
+        let clock: SharedClock = Arc::new(SystemClock);
+        let opened = Self::open(&settings.backend, secrets, &clock, &settings.timing).await;
+        let opened = opened.map_err(|error| error.to_string())?;
+        match &opened.store {
+            AnyStore::DynamoDb(store) => {
+                store.create_table().await?;
+                report(CreatedResource::Table);
+            }
+            AnyStore::Embedded(_) | AnyStore::Memory(_) | AnyStore::Redis(_) => {}
+        }
+        match &opened.queue {
+            AnyQueue::Sqs(queue) => {
+                queue.create_queues().await?;
+                report(CreatedResource::Queues);
+            }
+            AnyQueue::Embedded(_) | AnyQueue::Memory(_) => {}
+        }
+        Ok(())
+    }
+
+    /// Inspects the claim store and the queue concurrently.
+    pub async fn look(&self) -> BackendFindings {
+        // These futures are large and run only about once a minute, so they are boxed.
+        let (store, queue) = tokio::join!(
+            Box::pin(self.store.inspect()),
+            Box::pin(self.queue.inspect())
+        );
+        let of =
+            |section, found: Vec<Finding>| found.into_iter().map(move |found| (section, found));
+        BackendFindings {
+            findings: of("store", store.findings)
+                .chain(of("queue", queue.findings))
+                .collect(),
+            queue: queue.queue,
+        }
+    }
+
+    /// Returns the number of messages in the queue, or `None` if the queue reports no depth for backpressure.
+    pub(crate) async fn depth(&self) -> Option<Result<QueueDepth, QueueError>> {
+        match &self.queue {
+            AnyQueue::Sqs(sqs) => Some(sqs.depth().await),
+            AnyQueue::Embedded(embedded) => embedded.pressing().await,
+            // The memory queue has no consumers, so its depth does not indicate a backlog.
+            AnyQueue::Memory(_) => None,
+        }
+    }
+
+    /// Returns the depth of each separate queue.
+    pub(crate) async fn separate_depths(&self) -> Vec<Result<QueueDepth, QueueError>> {
+        match &self.queue {
+            AnyQueue::Sqs(sqs) => sqs.separate_depths().await,
+            AnyQueue::Embedded(_) | AnyQueue::Memory(_) => Vec::new(),
+        }
+    }
+
+    /// Lets the embedded database, if there is one, release unused disk space.
+    pub(crate) fn tidy(&self) {
+        if let Some(embedded) = self.consumed().as_ref().or(self.store.database()) {
+            embedded.tidy();
+        }
+    }
+
+    /// Returns the embedded database, whether it contains the claims, the queue or both.
+    pub fn embedded(&self) -> Option<Arc<Embedded>> {
+        self.consumed().or_else(|| self.store.database().cloned())
+    }
+
+    /// Updates the metrics of the embedded database and its queues.
+    pub(crate) fn tell_state(&self, telemetry: &Telemetry) {
+        if let Some((bytes, failures)) = self.embedded().map(|embedded| embedded.storage_figures())
+        {
+            telemetry.storage(bytes, failures);
+        }
+        if let Some(embedded) = self.consumed() {
+            let [events, dead] = QueueId::ALL.map(|queue| embedded.state(queue));
+            telemetry.queue_depth(events.depth);
+            telemetry.disk_full(embedded.summary().is_some_and(|queue| queue.disk_full));
+            let total = Some(dead.depth.total());
+            telemetry.queue_state(QueueId::Events.name(), events.oldest, None);
+            telemetry.queue_state(QueueId::Dead.name(), dead.oldest, total);
+        }
+    }
+
+    /// Returns the embedded database if it contains the queues, which this process then serves to consumers.
+    pub(crate) fn consumed(&self) -> Option<Arc<Embedded>> {
+        match &self.queue {
+            AnyQueue::Embedded(embedded) => Some(Arc::clone(embedded)),
+            AnyQueue::Sqs(_) | AnyQueue::Memory(_) => None,
+        }
+    }
+}
+
+impl Backend for Backends {
+    type Store = AnyStore;
+    type Queue = AnyQueue;
+    type Atomic = Embedded;
+
+    fn store(&self) -> &AnyStore {
+        &self.store
+    }
+
+    fn queue(&self) -> &AnyQueue {
+        &self.queue
+    }
+
+    fn atomic(&self) -> Option<&Embedded> {
+        self.atomic.as_deref()
+    }
+
+    fn browse(&self) -> Option<&dyn Browse> {
+        match &self.queue {
+            AnyQueue::Embedded(embedded) => Some(embedded.as_ref()),
+            AnyQueue::Memory(memory) => Some(memory),
+            AnyQueue::Sqs(_) => None,
+        }
+    }
+}
+
+/// Dispatches a call to the configured claim store. The futures of remote stores are boxed, because they are large and
+/// would otherwise increase the size of every delivery's future.
+macro_rules! chosen {
+    ($self:expr, $store:ident => $call:expr) => {
+        match $self {
+            AnyStore::Embedded($store) => $call.await,
+            AnyStore::Memory($store) => $call.await,
+            AnyStore::DynamoDb($store) => Box::pin($call).await,
+            AnyStore::Redis($store) => Box::pin($call).await,
+        }
+    };
+}
+
+impl Inspect for AnyStore {
+    async fn inspect(&self) -> Inspection {
+        chosen!(self, store => store.inspect())
+    }
+}
+
+impl Inspect for AnyQueue {
+    async fn inspect(&self) -> Inspection {
+        match self {
+            Self::Embedded(queue) => queue.inspect().await,
+            Self::Memory(queue) => queue.inspect().await,
+            Self::Sqs(queue) => queue.inspect().await,
+        }
+    }
+}
+
+impl ClaimStore for AnyStore {
+    async fn claim(&self, request: &ClaimRequest) -> Result<ClaimResult, StoreError> {
+        chosen!(self, store => store.claim(request))
+    }
+
+    async fn settle(&self, settlement: &Settlement) -> Result<Replication, StoreError> {
+        chosen!(self, store => store.settle(settlement))
+    }
+
+    async fn release(&self, key: &str, token: ClaimToken, how: Release) -> Result<(), StoreError> {
+        chosen!(self, store => store.release(key, token, how))
+    }
+
+    async fn forget(&self, key: &str, asked: &ReopenRequest) -> Result<bool, StoreError> {
+        chosen!(self, store => store.forget(key, asked))
+    }
+
+    async fn look(&self, key: &str) -> Result<Option<Claim>, StoreError> {
+        chosen!(self, store => store.look(key))
+    }
+
+    fn search(&self, event: &EventKey) -> Result<Option<Vec<String>>, StoreError> {
+        match self {
+            Self::Embedded(store) => store.search(event),
+            Self::Memory(store) => store.search(event),
+            // Commands scan these stores themselves.
+            Self::DynamoDb(_) | Self::Redis(_) => Ok(None),
+        }
+    }
+}
+
+impl EventQueue for AnyQueue {
+    async fn send(&self, message: &Message, lease: &Deadline) -> Result<SendResult, QueueError> {
+        match self {
+            Self::Embedded(queue) => queue.send(message, lease).await,
+            Self::Memory(queue) => queue.send(message, lease).await,
+            Self::Sqs(queue) => queue.send(message, lease).await,
+        }
+    }
+
+    async fn send_recorded(
+        &self,
+        queue: &str,
+        message: &Message,
+        lease: &Deadline,
+    ) -> Result<SendResult, QueueError> {
+        match self {
+            Self::Sqs(sqs) => sqs.send_recorded(queue, message, lease).await,
+            Self::Embedded(embedded) => embedded.send_recorded(queue, message, lease).await,
+            Self::Memory(memory) => memory.send_recorded(queue, message, lease).await,
+        }
+    }
+
+    fn name(&self) -> &str {
+        match self {
+            Self::Embedded(queue) => queue.name(),
+            Self::Memory(queue) => queue.name(),
+            Self::Sqs(queue) => queue.name(),
+        }
+    }
+
+    fn name_for(&self, tenant: &str) -> &str {
+        match self {
+            Self::Embedded(_) | Self::Memory(_) => self.name(),
+            Self::Sqs(queue) => queue.name_for(tenant),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use hookgate_backend::queue::consume::QueuePolicy;
+    use hookgate_settings::secret::ProcessEnvironment;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_queue_that_its_store_cannot_hold_is_refused_and_not_kept_in_memory() {
+        let settings = BackendSettings {
+            store: StoreSettings::Memory,
+            queue: QueueSettings::Store,
+            policy: QueuePolicy::default(),
+        };
+        let clock: SharedClock = Arc::new(SystemClock);
+        let opened =
+            Backends::open(&settings, &ProcessEnvironment, &clock, &Timing::default()).await;
+        assert!(matches!(opened, Err(BackendOpenError::NoQueue)));
+    }
+}

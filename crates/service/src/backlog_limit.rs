@@ -1,0 +1,112 @@
+//! Reads each tenant's number of events in the backlog, and marks the tenants that have reached `max_backlog`.
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use hookgate_consumer::hosted::ParkingHandle;
+use hookgate_consumer::worker::ParkingSettings;
+use hookgate_ingest::pipeline::Gateway;
+use hookgate_listeners::admin::WorkerSlot;
+use hookgate_settings::aws_environment::AwsEnvironment;
+use hookgate_settings::{LoadedConfig, Problem, Role};
+use hookgate_telemetry::target;
+use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
+
+use super::backends::Backends;
+
+/// The time between two readings, and the timeout of each.
+const POLL: Duration = Duration::from_secs(5);
+
+/// The age from which a reading is ignored.
+const STALE_AFTER: Duration = Duration::from_secs(30);
+
+/// The parking store cannot be used until a restart.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct UnusableStore;
+
+/// Returns the parking store of a gateway whose workers are other processes. Its secrets are read only here, so that a
+/// gateway without access to them works, except for `max_backlog` and the API's operations on that store.
+pub(super) fn remote_store(
+    loaded: &LoadedConfig,
+    fetched: &mut AwsEnvironment,
+) -> Result<Option<ParkingSettings>, UnusableStore> {
+    let (settings, sections) = (&loaded.settings, &loaded.settings.worker.sections);
+    if settings.role != Role::Gateway && sections.delivers() {
+        return Ok(None);
+    }
+    fetched.fetch_secrets(settings, &sections.parking_references());
+    let log = |problems: Vec<Problem>| {
+        for problem in problems {
+            tracing::warn!(target: target::SERVE, "`max_backlog` does not apply until a restart: {problem}");
+        }
+        UnusableStore
+    };
+    sections.parking(fetched).map(Some).map_err(log)
+}
+
+/// Applies `max_backlog`, with the counts of the worker in this process or else those of `remote`. Never returns.
+pub(super) async fn watch(
+    gateway: &Gateway<Backends>,
+    worker: &WorkerSlot,
+    remote: &Result<Option<ParkingHandle>, UnusableStore>,
+) {
+    let (is_unusable, remote) = (
+        remote.is_err(),
+        remote.as_ref().ok().and_then(Option::as_ref),
+    );
+    let (mut polls, mut read_at, mut is_failing) = (interval(POLL), Instant::now(), false);
+    polls.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        polls.tick().await;
+        let local = worker.get().map(ParkingHandle::of);
+        let has_limit = gateway
+            .tenants
+            .load()
+            .quotas()
+            .any(|(_, quota)| quota.limits.max_backlog.is_some());
+        let Some(store) = local.as_ref().or(remote).filter(|_| has_limit) else {
+            gateway
+                .telemetry
+                .backlog_limits(0, has_limit && is_unusable);
+            continue;
+        };
+        let read = timeout(POLL, store.backlog_counts())
+            .await
+            .map_err(|_| "no response".to_owned());
+        match read.and_then(|counts| counts.map_err(|error| error.to_string())) {
+            Ok(counts) => {
+                (read_at, is_failing) = (Instant::now(), false);
+                apply(gateway, &counts, false);
+            }
+            Err(error) => {
+                if !std::mem::replace(&mut is_failing, true) {
+                    tracing::warn!(target: target::MONITOR, error, "the size of the backlog cannot be read for `max_backlog`");
+                }
+                if read_at.elapsed() >= STALE_AFTER {
+                    apply(gateway, &HashMap::new(), true);
+                }
+            }
+        }
+    }
+}
+
+fn apply(gateway: &Gateway<Backends>, counts: &HashMap<String, u64>, is_stale: bool) {
+    let (tenants, mut full) = (gateway.tenants.load(), 0);
+    for (tenant, quota) in tenants.quotas() {
+        let (tenant, events) = (
+            tenant.as_str(),
+            counts.get(tenant.as_str()).copied().unwrap_or(0),
+        );
+        match quota.observe_backlog(events) {
+            Some(true) => tracing::warn!(
+                target: target::MONITOR, tenant, events, "a tenant has reached `max_backlog`: its new events get 429"
+            ),
+            Some(false) => {
+                tracing::info!(target: target::MONITOR, tenant, "`max_backlog` no longer limits a tenant");
+            }
+            None => {}
+        }
+        full += usize::from(quota.is_backlog_full());
+    }
+    gateway.telemetry.backlog_limits(full, is_stale);
+}

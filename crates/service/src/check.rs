@@ -1,0 +1,303 @@
+//! Validates a configuration by running the startup stages without serving. Collects every problem with the file, its
+//! plugins, its secrets and its backends.
+//!
+//! A check opens no listener and only reads the stores, so it can run while a gateway is using the same configuration.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use hookgate_backend::inspect::Retention;
+use hookgate_consumer::broker::sqs::Redrive;
+use hookgate_consumer::hosted::check_history;
+use hookgate_ingest::tenants::Tenants;
+use hookgate_listeners::client;
+use hookgate_plugin_host::SandboxError;
+use hookgate_process::clock::{SharedClock, SystemClock};
+use hookgate_providers::registry::Registry;
+use hookgate_recovery::damage;
+use hookgate_settings::aws_environment::{AwsEnvironment, OFFLINE};
+use hookgate_settings::problem::KeyPath;
+use hookgate_settings::{LoadedConfig, Problem, Problems, Role, Severity, WorkerParts};
+use hookgate_telemetry::{SharedTelemetry, Telemetry};
+use tokio::time::timeout;
+
+use super::backends::Backends;
+use super::start::{self, ProblemPolicy, StartInputs, StartStage};
+use super::{api, monitor, payloads, stores};
+
+/// The total time limit for inspecting the backends.
+const AT_MOST: Duration = Duration::from_secs(15);
+
+/// The time limit for fetching the metrics of a running gateway.
+const GATEWAY_AT_MOST: Duration = Duration::from_secs(1);
+
+/// Selects how much a [`check`] examines.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CheckScope {
+    /// Checks only the configuration, its plugins and the secrets on this machine.
+    Offline,
+    /// Also checks the claim store, the queue, the worker's databases, secrets in AWS and the metrics of a running gateway.
+    Live,
+}
+
+/// The policy for checks. It collects all problems, and stops only if a later stage cannot run.
+struct CheckPolicy {
+    problems: Problems,
+    /// Whether an error in `[plugins]` may be the reason why no plugin file was loaded. If so, missing plugins are not
+    /// reported again for each source.
+    lacks_plugins: bool,
+}
+
+impl ProblemPolicy for CheckPolicy {
+    type Refusal = Problems;
+
+    fn judge(&mut self, stage: StartStage, mut found: Problems) -> Result<(), Problems> {
+        if stage == StartStage::Configuration {
+            self.lacks_plugins = found.has_errors_in(&["plugins"]);
+        }
+        if stage == StartStage::Sources && self.lacks_plugins {
+            // Still report a misspelled plugin name, which the error in `[plugins]` does not explain.
+            let is_slip = |hint: &String| hint.starts_with("did you mean");
+            found.retain(|problem| {
+                problem.hint.as_ref().is_some_and(is_slip)
+                    || !matches!(problem.path.keys(), [_, _, _, _, key] if key == "plugin")
+            });
+        }
+        add_found(&mut self.problems, found);
+        Ok(())
+    }
+
+    fn unreadable(&mut self, found: Problems) -> Problems {
+        found
+    }
+
+    fn no_sandbox(&mut self, error: &SandboxError) -> Problems {
+        let mut all = self.problems.clone();
+        all.add(Problem::error(
+            KeyPath::new(&["plugins"]),
+            error.to_string(),
+        ));
+        all
+    }
+
+    fn judge_plugins(&mut self, plugins: &Registry) -> Result<(), Problems> {
+        self.lacks_plugins &= plugins.names().all(|name| plugins.file(name).is_none());
+        Ok(())
+    }
+}
+
+/// Adds problems to `all`. A secret that was not read because of `--offline` is only a note.
+fn add_found(all: &mut Problems, mut found: Problems) {
+    let is_unasked = |problem: &Problem| problem.what.ends_with(OFFLINE);
+    for unasked in found.iter().filter(|problem| is_unasked(problem)) {
+        let note = Problem {
+            severity: Severity::Note,
+            ..unasked.clone()
+        };
+        if !all.iter().any(|known| *known == note) {
+            all.add(note);
+        }
+    }
+    found.retain(|problem| !is_unasked(problem));
+    all.extend_new(found);
+}
+
+/// Returns every problem with a configuration. Runs the startup stages, and then queries the backends if `reach` is
+/// [`CheckScope::Live`].
+///
+/// # Panics
+///
+/// Panics if called from an asynchronous task with [`CheckScope::Live`] or with a configuration in S3, because it then
+/// blocks on its own Tokio runtime.
+pub fn check(file: &Path, reach: CheckScope) -> Problems {
+    check_role(file, reach, Role::All)
+}
+
+/// Like [`check`], for a process that runs only one part of the configuration.
+pub fn check_role(file: &Path, reach: CheckScope, role: Role) -> Problems {
+    let clock: SharedClock = Arc::new(SystemClock);
+    let telemetry: SharedTelemetry = Arc::new(Telemetry::default());
+    let given = StartInputs {
+        role,
+        has_worker: false,
+        clock: &clock,
+        telemetry: &telemetry,
+        running: None,
+    };
+    let mut collect = CheckPolicy {
+        problems: Problems::of(file),
+        lacks_plugins: false,
+    };
+    let mut fetched = AwsEnvironment::text_of(file);
+    if reach == CheckScope::Offline {
+        fetched.go_offline();
+    }
+    let parts = match start::assemble(file, &given, &mut fetched, &mut collect) {
+        Ok(parts) => parts,
+        Err(problems) => return problems,
+    };
+    let (loaded, mut problems) = (&parts.loaded, collect.problems);
+    problems.extend(loaded.located(rules(loaded, &parts.tenants)));
+    let mut found = problems.none();
+    found.add_all(loaded.settings.ignored_proxies());
+    found.add_all(Vec::from_iter(
+        hookgate_trace::problem().map(|what| Problem::warning(KeyPath::new(&[]), what)),
+    ));
+    found.add_all(stores::unshared(&loaded.settings));
+    found.add_all(payloads::unprotected_sources(
+        &loaded.settings,
+        &parts.tenants,
+    ));
+
+    problems.extend(loaded.located(found));
+    if !problems.has_errors_in(&["store", "queue"]) {
+        problems.extend(loaded.embedded_limits());
+    }
+    let history = loaded.history(&fetched).unwrap_or_else(|found| {
+        add_found(&mut problems, found);
+        None
+    });
+    if reach == CheckScope::Live {
+        let mut found = problems.none();
+        found.add_all(
+            history
+                .as_ref()
+                .and_then(check_history)
+                .into_iter()
+                .collect(),
+        );
+        if let Some(control) = &parts.control {
+            found.add_all(api::check::all_problems(loaded, control));
+            found.add_all(api::check::plugin_problems(
+                control,
+                &parts.registry,
+                &loaded.settings.pins,
+            ));
+        }
+        problems.extend(loaded.located(found));
+        problems.extend(loaded.databases());
+        let knows_backends = !problems.has_errors_in(&["store", "queue", "aws"]);
+        let (mut found, retention) = match knows_backends && loaded.settings.backend.is_remote() {
+            true => backends(loaded, &fetched),
+            false => (problems.none(), None),
+        };
+        found.add_all(Vec::from_iter(payloads::temporary_directory(
+            &loaded.settings,
+        )));
+        found.add_all(damage::problems(&loaded.settings));
+        found.add_all(stores::problems(&loaded.settings, &fetched));
+        found.add_all(payloads::inspect(&loaded.settings, retention));
+        problems.extend(loaded.located(found));
+        if let Some(worker) = parts.worker.as_ref().filter(|_| knows_backends) {
+            problems.extend_new(worker_backends(loaded, worker));
+        }
+        problems.extend(unstable_ids(loaded, &fetched));
+    }
+    problems
+}
+
+/// Returns a note for each source that explains how its events are identified for deduplication.
+fn rules(loaded: &LoadedConfig, tenants: &Tenants) -> Problems {
+    let mut notes = loaded.problems.none();
+    for settings in loaded.settings.sources.as_slice() {
+        let source = tenants.find(settings.tenant.as_str(), settings.name.as_str());
+        if let Some(rule) = source.and_then(|source| hookgate_settings::rule(source)) {
+            notes.add(Problem::note(settings.path(), rule));
+        }
+    }
+    notes
+}
+
+/// Warns about sources whose event ids seem to change between retries, according to the metrics of a running gateway.
+/// Returns no problems if no gateway is running.
+fn unstable_ids(loaded: &LoadedConfig, fetched: &AwsEnvironment) -> Problems {
+    let mut problems = loaded.problems.none();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build();
+    let Ok(runtime) = runtime else {
+        return problems;
+    };
+    let (token, _) = loaded.admin_token(fetched);
+    let metrics = runtime.block_on(async {
+        let asked = client::get_as(token.as_ref(), loaded.settings.admin_listen, "/metrics");
+        timeout(GATEWAY_AT_MOST, asked).await.ok()?.ok()
+    });
+    let Some((_, metrics)) = metrics else {
+        return problems;
+    };
+    let metrics = String::from_utf8_lossy(&metrics);
+    for source in loaded.settings.sources.as_slice() {
+        let name = hookgate_telemetry::unstable_ids_of(&source.tenant, &source.name);
+        let line = metrics.lines().find_map(|line| line.strip_prefix(&name));
+        let count = line
+            .and_then(|count| count.trim().parse().ok())
+            .unwrap_or(0_u64);
+        if count > 0 {
+            let what = format!(
+                "{count} events had a body that arrived with a different id minutes earlier: the provider's retries \
+                 may carry new ids, so each retry would be queued as a separate event"
+            );
+            problems.add(Problem::warning(source.path(), what).hint(
+                "in `options`, choose an id that stays the same across retries, or omit the id and set \
+                 `no_event_id = \"hash\"` to identify events by their content",
+            ));
+        }
+    }
+    problems
+}
+
+/// Inspects the worker's queue, parking store and databases.
+fn worker_backends(loaded: &LoadedConfig, WorkerParts { plan, queues }: &WorkerParts) -> Problems {
+    let (mut problems, policy) = (loaded.problems.none(), &loaded.settings.backend.policy);
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build();
+    problems.add_all(match (runtime, queues) {
+        (Ok(runtime), Some(queues)) => {
+            runtime.block_on(Box::pin(plan.check_remote(queues, "worker")))
+        }
+        (Ok(runtime), None) => {
+            let queue = Redrive {
+                max_receives: policy.max_receives.into(),
+                retention: policy.retention,
+            };
+            runtime.block_on(Box::pin(plan.check_local(queue, policy.dead_retention)))
+        }
+        (Err(error), _) => vec![Problem::error(KeyPath::new(&["worker"]), error.to_string())],
+    });
+    loaded.located(problems)
+}
+
+/// Inspects the remote backends and returns the problems found, and the queue's retention.
+fn backends(loaded: &LoadedConfig, fetched: &AwsEnvironment) -> (Problems, Option<Retention>) {
+    let settings = &loaded.settings;
+    let mut problems = loaded.problems.none();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build();
+    let runtime = match runtime {
+        Ok(runtime) => runtime,
+        Err(error) => {
+            problems.add(Problem::error(KeyPath::new(&["store"]), error.to_string()));
+            return (problems, None);
+        }
+    };
+    let look = runtime.block_on(async {
+        let opened = Backends::open_remote(settings, fetched).await;
+        let opened = opened.map_err(|error| error.to_string())?;
+        let look = timeout(AT_MOST, opened.look()).await;
+        look.map_err(|_| "the backends did not respond in time".to_owned())
+    });
+    match look {
+        Ok(look) => (
+            monitor::problems(loaded, &look, |_| true),
+            look.queue.map(|facts| facts.retention),
+        ),
+        Err(error) => {
+            problems.add(Problem::error(KeyPath::new(&["store"]), error));
+            (problems, None)
+        }
+    }
+}

@@ -1,0 +1,403 @@
+//! Runs a gateway and its worker: starts it in stages, monitors and reloads it while it serves, and drains it at shutdown.
+//!
+//! This module assembles all other components, and none of them depends on it. Output and exit codes are left to the
+//! caller. The caller is the command line, or another program that runs a gateway with [`Service`] or validates a
+//! configuration with [`check()`].
+
+mod api;
+pub mod backends;
+mod backlog_limit;
+mod certificates;
+mod change;
+mod check;
+mod compilers;
+mod consumers;
+mod history;
+mod monitor;
+mod payloads;
+pub mod preview;
+mod process_limits;
+mod rejecting;
+mod reload;
+mod serving;
+mod start;
+pub mod stores;
+mod unused_bodies;
+mod worker;
+
+use std::fmt::Display;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use api::ApiService;
+pub use api::records::expected_control_store;
+use arc_swap::ArcSwap;
+use backends::{BackendFindings, Backends};
+use certificates::Certificates;
+pub use check::{CheckScope, check, check_role};
+use consumers::ConsumerListenerConfig;
+use hookgate_consumer::hosted::ParkingHandle;
+use hookgate_ingest::pipeline::Gateway;
+use hookgate_ingest::tenants::Tenants;
+use hookgate_listeners::readiness::Readiness;
+use hookgate_payloads::PayloadStore;
+use hookgate_plugin_host::SandboxError;
+use hookgate_plugin_host::keys::KeyCache;
+use hookgate_process::admin::AdminAccess;
+use hookgate_process::clock::{SharedClock, SystemClock};
+use hookgate_providers::registry::Registry;
+use hookgate_recovery::replacement::expect_finished;
+use hookgate_settings::aws_environment::AwsEnvironment;
+use hookgate_settings::s3_cache::LastGoodCopy;
+use hookgate_settings::{LoadedConfig, Problems, Role, Severity, WorkerParts};
+use hookgate_telemetry::{SharedTelemetry, Telemetry, target};
+use reload::Reloader;
+use start::{GatewayParts, ProblemPolicy, StartInputs, StartStage};
+use stores::{StoreGuard, StorePair};
+use tokio::runtime::Runtime;
+use worker::WorkerHost;
+
+/// How long shutdown waits for files that are still being read or compiled, so that a hung disk cannot prevent the
+/// exit.
+const ENDING: Duration = Duration::from_secs(5);
+
+/// The configuration and plugins that are currently in use. A reload replaces them together.
+struct ActiveConfig {
+    /// The parsed configuration.
+    pub loaded: LoadedConfig,
+    /// The loaded plugins.
+    pub registry: Registry,
+    /// The cache of verification keys that are fetched from URLs.
+    pub keys: Option<Arc<KeyCache>>,
+}
+
+/// The reason why a gateway failed to start or did not shut down cleanly.
+#[derive(Debug, thiserror::Error)]
+pub enum ServiceError {
+    /// The configuration has errors.
+    #[error("{0}")]
+    Configuration(Problems),
+    /// Any other failure, such as a backend or a listener that could not be opened.
+    #[error("{0}")]
+    Failed(String),
+    /// A second signal interrupted the drain before the deliveries in flight had finished.
+    #[error("ended by a second signal")]
+    Hurried,
+}
+
+impl ServiceError {
+    fn because(error: &dyn Display) -> Self {
+        Self::Failed(error.to_string())
+    }
+}
+
+/// The addresses of a gateway's listeners.
+#[derive(Debug)]
+pub struct Addresses {
+    /// The address of the listener that receives deliveries from providers. Empty in the worker role.
+    pub ingress: String,
+    /// The address of the admin listener.
+    pub admin: String,
+    /// Whether the listener that receives deliveries uses TLS.
+    pub is_tls: bool,
+    /// The URL of the SQS-compatible listener for consumers, if one is configured.
+    pub queue: Option<String>,
+    /// The URL of the management API's listener, if it is on.
+    pub api: Option<String>,
+}
+
+/// A gateway that has been initialized but is not listening yet.
+///
+/// ```no_run
+/// use hookgate_service::Service;
+///
+/// let service = Service::start("hookgate.toml".as_ref())?;
+/// service.serve(|at| println!("deliveries go to {}", at.ingress))?;
+/// # Ok::<(), hookgate_service::ServiceError>(())
+/// ```
+///
+/// # Limits
+///
+/// A service affects the whole process: it disables core dumps, raises the limit on open files, and handles SIGTERM,
+/// SIGINT and SIGHUP. It blocks on its own Tokio runtime, so call it from an ordinary thread. It panics if called from
+/// an asynchronous task.
+pub struct Service {
+    runtime: Runtime,
+    live: Arc<ArcSwap<ActiveConfig>>,
+    certificates: Arc<Certificates>,
+    gateway: Arc<Gateway<Backends>>,
+    readiness: Arc<Readiness>,
+    /// The findings from inspecting the backends at startup.
+    look: BackendFindings,
+    reload: Arc<Reloader>,
+    access: AdminAccess,
+    consumers: ConsumerListenerConfig,
+    worker: Arc<WorkerHost>,
+    api: Option<Arc<ApiService>>,
+    /// The shared parking store, if the workers are other processes.
+    remote_parking: Result<Option<ParkingHandle>, backlog_limit::UnusableStore>,
+}
+
+/// The policy for starting a gateway. Errors in the configuration abort the start. A broken plugin or source, or a
+/// destination with an unusable secret, is only logged, so that the others still work.
+struct ServePolicy;
+
+impl ProblemPolicy for ServePolicy {
+    type Refusal = ServiceError;
+
+    fn judge(&mut self, stage: StartStage, found: Problems) -> Result<(), ServiceError> {
+        let refuses = match stage {
+            StartStage::Configuration
+            | StartStage::Tls
+            | StartStage::AdminToken
+            | StartStage::Consumers
+            | StartStage::Api
+            | StartStage::Worker
+            | StartStage::Keys => true,
+            StartStage::Plugins | StartStage::Sources | StartStage::Destinations => false,
+        };
+        if refuses && found.has_errors() {
+            return Err(ServiceError::Configuration(found));
+        }
+        log(&found);
+        Ok(())
+    }
+
+    fn unreadable(&mut self, found: Problems) -> ServiceError {
+        ServiceError::Configuration(found)
+    }
+
+    fn no_sandbox(&mut self, error: &SandboxError) -> ServiceError {
+        ServiceError::because(error)
+    }
+}
+
+fn log(problems: &Problems) {
+    for problem in problems.iter() {
+        match problem.severity {
+            Severity::Error => tracing::error!(target: target::SERVE, "{problem}"),
+            Severity::Warning => tracing::warn!(target: target::SERVE, "{problem}"),
+            Severity::Note => tracing::info!(target: target::SERVE, "{problem}"),
+        }
+    }
+}
+
+/// Assembles the gateway's parts at startup. If a configuration in S3 was rejected, also returns the reason.
+///
+/// A restart must not accept a configuration that a running gateway would reject. If the S3 object cannot be read, has
+/// errors or breaks sources, the gateway starts with its last good copy instead.
+fn first_parts(
+    file: &Path,
+    given: &StartInputs<'_>,
+    fetched: &mut AwsEnvironment,
+) -> Result<(GatewayParts, Option<String>), ServiceError> {
+    let new = start::assemble(file, given, fetched, &mut ServePolicy);
+    let text = fetched.text().map(<[u8]>::to_vec);
+    let objection = |before: &Tenants| match &new {
+        Ok(new) => change::judge_sources(&new.tenants, before, text.as_deref()).err(),
+        Err(refusal) => Some(refusal.to_string()),
+    };
+    let is_sound = new
+        .as_ref()
+        .is_ok_and(|new| new.tenants.unavailable() == 0 && new.tenants.sources().next().is_some());
+    if !is_sound
+        && let Some(copy) = LastGoodCopy::of(file)
+        && let Some(kept) = copy.read().filter(|kept| Some(kept) != text.as_ref())
+    {
+        fetched.hold(kept);
+        if let Ok(old) = start::assemble(file, given, fetched, &mut ServePolicy)
+            && let Some(why) = objection(&old.tenants)
+        {
+            let copy = copy.path.display();
+            tracing::error!(
+                target: target::SERVE,
+                "starting with the last good copy of the configuration, {copy}\n{why}"
+            );
+            return Ok((old, text.and(Some(why))));
+        }
+        if let (Ok(_), Some(text)) = (&new, text) {
+            // Assemble the new configuration again, because trying the copy may have fetched newer secrets.
+            fetched.hold(text);
+            return Ok((
+                start::assemble(file, given, fetched, &mut ServePolicy)?,
+                None,
+            ));
+        }
+    }
+    Ok((new?, None))
+}
+
+/// Opens and inspects the claim store and the queue.
+async fn open_backends(
+    loaded: &LoadedConfig,
+    fetched: &AwsEnvironment,
+    clock: &SharedClock,
+) -> Result<(Backends, BackendFindings), ServiceError> {
+    let settings = &loaded.settings;
+    if let Some(pair) = StorePair::of(settings, fetched) {
+        pair.expect_queue()
+            .await
+            .map_err(|error| ServiceError::because(&error))?;
+    }
+    let opened = Backends::open(&settings.backend, fetched, clock, &settings.timing).await;
+    let opened = opened.map_err(|error| ServiceError::because(&error))?;
+    let look = opened.look().await;
+    // Only a permanent error aborts the start. A temporary error, such as an outage, becomes a warning.
+    let mut problems = monitor::problems(loaded, &look, |found| !found.passes);
+    problems.add_all(stores::damaged_record(settings));
+    if problems.has_errors() {
+        return Err(ServiceError::Configuration(problems));
+    }
+    log(&problems);
+    Ok((opened, look))
+}
+
+/// Opens the worker, if this process has one, and checks that the parking store belongs to the queue. `shared` is the
+/// store of workers in other processes.
+fn open_worker(
+    parts: Option<WorkerParts>,
+    gateway: &Gateway<Backends>,
+    pair: Option<StorePair>,
+    shared: Option<ParkingHandle>,
+    runtime: &Runtime,
+) -> Result<Arc<WorkerHost>, ServiceError> {
+    let embedded = gateway.backend.consumed();
+    let stores = StoreGuard::new(pair, embedded.clone());
+    let worker = WorkerHost::new(
+        embedded,
+        stores,
+        gateway.history.clone(),
+        runtime.handle().clone(),
+    );
+    match parts {
+        Some(parts) => worker.apply(parts).map_err(ServiceError::Failed)?,
+        None => runtime
+            .block_on(worker.stores.start_without_worker(shared))
+            .map_err(|error| ServiceError::because(&error))?,
+    }
+    Ok(Arc::new(worker))
+}
+
+/// Applies the settings of the payload store and backpressure to a new gateway.
+fn configure(gateway: &mut Gateway<Backends>, loaded: &LoadedConfig) {
+    let settings = &loaded.settings;
+    for problem in stores::prepare_directories(settings) {
+        tracing::warn!(target: target::SERVE, hint = problem.hint.as_deref(), "{problem}");
+    }
+    // In the worker role the gateway's queue is in memory, and must not receive the spill.
+    let payloads = settings
+        .payloads
+        .clone()
+        .filter(|_| settings.role != Role::Worker);
+    gateway.payloads = payloads
+        .map(|location| PayloadStore::new(location, gateway.telemetry.payloads.errors.clone()));
+    gateway.pressure.limit(settings.pressure.clone());
+    for queue in settings.backend.queue.separate() {
+        gateway.pressure.add_queue(&queue.name, &queue.tenants);
+    }
+}
+
+impl Service {
+    /// Runs all startup stages and opens the backends, but does not open the listeners.
+    pub fn start(file: &Path) -> Result<Self, ServiceError> {
+        Self::start_role(file, Role::All)
+    }
+
+    /// Like [`Self::start`], for a process that runs only one part of the configuration.
+    pub fn start_role(file: &Path, role: Role) -> Result<Self, ServiceError> {
+        // This must happen before any secret is read.
+        process_limits::shield();
+        let clock: SharedClock = Arc::new(SystemClock);
+        let telemetry: SharedTelemetry = Arc::new(Telemetry::default());
+        let given = StartInputs {
+            role,
+            has_worker: false,
+            clock: &clock,
+            telemetry: &telemetry,
+            running: None,
+        };
+        let mut fetched = AwsEnvironment::text_of(file);
+        let (parts, refused) = first_parts(file, &given, &mut fetched)?;
+        expect_finished(&parts.loaded.settings).map_err(|error| ServiceError::because(&error))?;
+        let parking = backlog_limit::remote_store(&parts.loaded, &mut fetched);
+        fetched.secrets.keep(parts.loaded.settings.secrets());
+        let tenants = parts.tenants;
+        telemetry.sources(tenants.unavailable(), tenants.forgeable());
+        let settings = &parts.loaded.settings;
+        let certificates = Certificates::new(settings, parts.certificates, &clock, &telemetry);
+        let access = AdminAccess {
+            hosts: settings.admin_hosts.clone(),
+            token: parts.admin_token,
+        };
+        let runtime = tokio::runtime::Builder::new_multi_thread()
+            .enable_all()
+            .build();
+        let runtime = runtime.map_err(|error| ServiceError::because(&error))?;
+        let (backends, look) = runtime.block_on(open_backends(&parts.loaded, &fetched, &clock))?;
+        let mut gateway = Gateway::new(backends, clock, telemetry, settings.timing.clone());
+        let proxy = settings.secrets_at.proxy.clone();
+        let remote_parking = parking
+            .map(|parking| runtime.block_on(Box::pin(ParkingHandle::open(&parking?, proxy))));
+        let pair = StorePair::of(settings, &fetched);
+        let shared = remote_parking.clone().unwrap_or_default();
+        let worker = open_worker(parts.worker, &gateway, pair, shared, &runtime)?;
+        configure(&mut gateway, &parts.loaded);
+        gateway.tenants.store(Arc::new(tenants));
+        let gateway = Arc::new(gateway);
+        let live = Arc::new(ArcSwap::from_pointee(ActiveConfig {
+            loaded: parts.loaded,
+            registry: parts.registry,
+            keys: parts.keys,
+        }));
+        let api = ApiService::start(
+            &live.load(),
+            parts.control,
+            &parts.sandbox,
+            &gateway,
+            (&worker, remote_parking.clone().unwrap_or_default()),
+            &runtime,
+        )?;
+        let readiness = Arc::new(Readiness::default());
+        readiness.refuse(refused);
+        if let Some(api) = &api {
+            api.report(&gateway, &readiness);
+        }
+        // The report has decided whether the history may be created.
+        history::configure(&gateway.history, &live.load().loaded, &fetched);
+        let reload = Reloader::new(
+            file,
+            fetched,
+            parts.sandbox,
+            Arc::clone(&live),
+            (Arc::clone(&gateway), Arc::clone(&worker), api.clone()),
+            Arc::clone(&readiness),
+            (Arc::clone(&parts.consumers.keys), Arc::clone(&certificates)),
+        );
+        Ok(Self {
+            runtime,
+            live,
+            certificates,
+            gateway,
+            readiness,
+            look,
+            reload,
+            access,
+            consumers: parts.consumers,
+            worker,
+            api,
+            remote_parking,
+        })
+    }
+
+    /// Serves until SIGTERM or SIGINT, then drains. Calls `tell` with the addresses once all listeners are open.
+    pub fn serve(mut self, tell: impl FnOnce(&Addresses)) -> Result<(), ServiceError> {
+        let _traces = hookgate_trace::start("hookgate");
+        let access = std::mem::take(&mut self.access);
+        let consumers = std::mem::take(&mut self.consumers);
+        let served = self.serve_all(access, consumers, tell);
+        let served = self.runtime.block_on(served);
+        self.runtime.shutdown_timeout(ENDING);
+        served
+    }
+}

@@ -1,0 +1,259 @@
+//! Monitors the backends while the gateway serves: their reachability, their clock skew, and the queue's depth and
+//! retention.
+//!
+//! If a backend fails or a claim TTL turns out to be too short, the problem is reported but the gateway stays ready,
+//! because all other gateways have the same problem. The gateway reports itself not ready only for a problem that may
+//! be specific to it: its backends have never been usable, or its clock differs too much from theirs.
+
+use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use arc_swap::ArcSwap;
+use hookgate_backend::inspect::{Finding, FindingSeverity};
+use hookgate_ingest::pipeline::{Gateway, QueueLimits};
+use hookgate_listeners::readiness::{HealthProblems, Readiness};
+use hookgate_settings::problem::KeyPath;
+use hookgate_settings::{LoadedConfig, Problem, Problems, retention};
+use hookgate_telemetry::target;
+use tokio::time::{MissedTickBehavior, interval};
+
+use super::ActiveConfig;
+use super::backends::{BackendFindings, Backends};
+
+/// The time between full inspections of the backends.
+const CHECK: Duration = Duration::from_secs(60);
+
+/// The time between inspections while a backend is unusable.
+const RECHECK: Duration = Duration::from_secs(5);
+
+/// The clock skew at which a warning is logged.
+const SKEW_WARNED: Duration = Duration::from_secs(2);
+
+/// Converts backend findings into problems located in the configuration file. An error finding stays an error if
+/// `refuses` returns true for it, and otherwise becomes a warning.
+pub(super) fn problems(
+    loaded: &LoadedConfig,
+    look: &BackendFindings,
+    refuses: impl Fn(&Finding) -> bool,
+) -> Problems {
+    let mut problems = loaded.problems.none();
+    for (section, found) in &look.findings {
+        let path = KeyPath::new(&[section]);
+        let problem = match found.gravity {
+            FindingSeverity::Error if refuses(found) => Problem::error(path, found.what.clone()),
+            FindingSeverity::Error | FindingSeverity::Warning => {
+                Problem::warning(path, found.what.clone())
+            }
+            FindingSeverity::Note => continue,
+        };
+        problems.add(problem.hint(found.hint.clone()));
+    }
+    if let Some(facts) = &look.queue {
+        problems.extend(loaded.outlives(facts.retention).0);
+        let (takes, wanted) = (facts.max_message, loaded.settings.max_message);
+        if takes < wanted {
+            let what = format!(
+                "this limit is {wanted} bytes, but the queue accepts messages of at most {takes} bytes: \
+                 larger deliveries are rejected with 413"
+            );
+            let path = KeyPath::new(&["queue", "max_message"]);
+            problems
+                .add(Problem::warning(path, what).hint(
+                    "raise the queue's MaximumMessageSize (SQS allows 1 MiB), or lower `queue.max_message`",
+                ));
+        }
+    }
+    loaded.located(problems)
+}
+
+/// Inspects the backends periodically, and updates readiness and metrics.
+pub(super) struct Monitor {
+    live: Arc<ArcSwap<ActiveConfig>>,
+    gateway: Arc<Gateway<Backends>>,
+    readiness: Arc<Readiness>,
+    /// Whether any inspection since startup has found both backends usable.
+    was_usable: AtomicBool,
+    /// The errors of the last inspection.
+    out_of_reach: Mutex<Vec<String>>,
+}
+
+impl Monitor {
+    pub(super) fn new(
+        live: Arc<ArcSwap<ActiveConfig>>,
+        gateway: Arc<Gateway<Backends>>,
+        readiness: Arc<Readiness>,
+    ) -> Self {
+        let limits = {
+            let settings = &live.load().loaded.settings;
+            QueueLimits {
+                max_message: settings.max_message,
+                retention: None,
+                claims_live: retention::follows_unknown(&settings.backend.queue),
+            }
+        };
+        gateway.queue_limits.store(Arc::new(limits));
+        Self {
+            live,
+            gateway,
+            readiness,
+            was_usable: AtomicBool::new(false),
+            out_of_reach: Mutex::default(),
+        }
+    }
+
+    /// Updates the queue limits and readiness from an inspection. Returns `false` if a backend was unusable.
+    pub(super) fn take(&self, look: &BackendFindings) -> bool {
+        if let Some(facts) = &look.queue {
+            let wanted = self.live.load().loaded.settings.max_message;
+            let limits = QueueLimits {
+                max_message: wanted.min(facts.max_message),
+                retention: Some(facts.retention),
+                claims_live: retention::follows(facts.retention),
+            };
+            self.gateway.queue_limits.store(Arc::new(limits));
+            let (problems, lacks) = self.live.load().loaded.outlives(facts.retention);
+            self.gateway.telemetry.claim_ttl_missing(lacks);
+            for problem in problems.iter() {
+                tracing::error!(target: target::MONITOR, "{problem}");
+            }
+        }
+        let out_of_reach: Vec<_> = look
+            .findings
+            .iter()
+            .filter(|(_, found)| found.is_error())
+            .map(|(section, found)| format!("{section}: {}", found.what))
+            .collect();
+        let is_usable = out_of_reach.is_empty();
+        self.was_usable.fetch_or(is_usable, Ordering::SeqCst);
+        *self
+            .out_of_reach
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner) = out_of_reach;
+        self.tell_readiness();
+        is_usable
+    }
+
+    /// Updates readiness. The gateway is not ready if its clock is wrong or its backends have never been usable.
+    ///
+    /// A later backend failure does not affect readiness. It affects every gateway equally, and a source may be
+    /// configured to forward events without a claim. If a source spills, the gateway is also ready when it starts during
+    /// an outage, because that source's provider may not retry.
+    fn tell_readiness(&self) {
+        let skewed = self.skewed();
+        self.gateway
+            .clock_is_wrong
+            .store(!skewed.is_empty(), Ordering::Relaxed);
+        let spills = || {
+            self.gateway
+                .tenants
+                .load()
+                .sources()
+                .any(|source| source.policy.spills)
+        };
+        let is_grave = !skewed.is_empty() || !(self.was_usable.load(Ordering::SeqCst) || spills());
+        let out_of_reach = self.out_of_reach.lock();
+        let mut all = out_of_reach.unwrap_or_else(PoisonError::into_inner).clone();
+        all.extend(skewed);
+        self.readiness.trouble(HealthProblems { all, is_grave });
+    }
+
+    /// Describes each backend whose clock skew is too large to accept deliveries. Logs a warning for smaller skews from
+    /// `SKEW_WARNED` up.
+    fn skewed(&self) -> Vec<String> {
+        let mut troubles = Vec::new();
+        for skew in &self.gateway.backend.skews {
+            let (backend, apart) = (skew.backend(), skew.apart());
+            self.gateway
+                .telemetry
+                .clock_skew(backend, skew.ahead_seconds());
+            let text = format!(
+                "the clocks of this machine and of {backend} are {:.1} s apart",
+                apart.as_secs_f64()
+            );
+            if apart >= self.gateway.timing.skew {
+                tracing::error!(
+                    target: target::MONITOR,
+                    "{text}: the gateway is not ready until the clocks agree"
+                );
+                troubles.push(text);
+            } else if apart >= SKEW_WARNED {
+                tracing::warn!(target: target::MONITOR, "{text}");
+            }
+        }
+        troubles
+    }
+
+    /// Runs the monitoring loop. Never returns.
+    pub(super) async fn watch(&self) {
+        let pressure = &self.gateway.pressure;
+        let mut polls = interval(pressure.interval());
+        let mut checks = interval(RECHECK);
+        for ticks in [&mut polls, &mut checks] {
+            ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        }
+        let mut told = BTreeSet::new();
+        let mut is_usable = self.was_usable.load(Ordering::SeqCst);
+        let mut since = Duration::ZERO;
+        checks.tick().await;
+        loop {
+            tokio::select! {
+                _ = polls.tick() => {
+                    self.poll_depths().await;
+                    self.gateway.backend.tell_state(&self.gateway.telemetry);
+                    self.gateway.backend.tidy();
+                }
+                _ = checks.tick() => {
+                    since += RECHECK;
+                    if is_usable && since < CHECK {
+                        self.tell_readiness();
+                        continue;
+                    }
+                    since = Duration::ZERO;
+                    let look = self.gateway.backend.look().await;
+                    Self::tell(&look, &mut told);
+                    is_usable = self.take(&look);
+                }
+            }
+        }
+    }
+
+    async fn poll_depths(&self) {
+        let (backend, pressure) = (&self.gateway.backend, &self.gateway.pressure);
+        let (depth, separate) = tokio::join!(backend.depth(), backend.separate_depths());
+        if self.live.load().loaded.settings.api.is_some() {
+            // Counting at each change would make its cost depend on the number of tenants.
+            let tenants = self.gateway.tenants.load();
+            self.gateway
+                .telemetry
+                .sources(tenants.unavailable(), tenants.forgeable());
+        }
+        // A gateway's only tenant has nobody to leave room for.
+        let is_shared = self.gateway.tenants.load().quotas().nth(1).is_some();
+        let queue = backend.consumed().filter(|_| is_shared);
+        pressure.poll_by_tenant(depth, queue.map(|queue| queue.depth_by_tenant()));
+        pressure.poll_separate(separate);
+    }
+
+    /// Logs the findings that are new since the last inspection.
+    fn tell(look: &BackendFindings, told: &mut BTreeSet<String>) {
+        let found = look
+            .findings
+            .iter()
+            .filter(|(_, found)| found.gravity != FindingSeverity::Note);
+        let now: BTreeSet<_> = found
+            .map(|(section, found)| format!("{section}: {found}"))
+            .collect();
+        for text in now.difference(told) {
+            tracing::warn!(target: target::MONITOR, "{text}");
+        }
+        if now.is_empty() && !told.is_empty() {
+            tracing::info!(target: target::MONITOR, "the backends can be used again");
+        }
+        *told = now;
+    }
+}
+
+#[cfg(test)]
+mod tests;

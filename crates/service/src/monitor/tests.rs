@@ -1,0 +1,177 @@
+use hookgate_backend::inspect::{QueueFacts, Retention};
+use hookgate_ingest::pipeline::Timing;
+use hookgate_process::clock::skew::ClockSkew;
+use hookgate_process::clock::{ManualClock, SharedClock};
+use hookgate_providers::registry::Registry;
+use hookgate_settings::secret::ProcessEnvironment;
+use hookgate_telemetry::Telemetry;
+
+use super::*;
+
+const DAY: Duration = Duration::from_hours(24);
+
+struct TestMonitor {
+    live: Arc<ArcSwap<ActiveConfig>>,
+    gateway: Arc<Gateway<Backends>>,
+    readiness: Arc<Readiness>,
+    skew: Arc<ClockSkew>,
+}
+
+/// Creates a gateway with memory backends, and a simulated SQS clock whose skew the test can set.
+async fn rig(text: &str) -> TestMonitor {
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("hookgate.toml");
+    let head = "[store]\nkind = \"memory\"\n[queue]\nkind = \"memory\"\n";
+    std::fs::write(&file, format!("{head}{text}")).unwrap();
+    let loaded = hookgate_settings::load(&file, &ProcessEnvironment).unwrap();
+    let clock: SharedClock = ManualClock::at(0);
+    let timing = Timing::default();
+    let backend = &loaded.settings.backend;
+    let mut backends = Backends::open(backend, &ProcessEnvironment, &clock, &timing)
+        .await
+        .unwrap();
+    let skew = Arc::new(ClockSkew::of("sqs"));
+    backends.skews.push(Arc::clone(&skew));
+    let gateway = Gateway::new(backends, clock, Arc::new(Telemetry::default()), timing);
+    let readiness = Arc::new(Readiness::default());
+    readiness.set(true);
+    let live = ActiveConfig {
+        loaded,
+        registry: Registry::default(),
+        keys: None,
+    };
+    TestMonitor {
+        live: Arc::new(ArcSwap::from_pointee(live)),
+        gateway: Arc::new(gateway),
+        readiness,
+        skew,
+    }
+}
+
+impl TestMonitor {
+    fn monitor(&self) -> Monitor {
+        Monitor::new(
+            Arc::clone(&self.live),
+            Arc::clone(&self.gateway),
+            Arc::clone(&self.readiness),
+        )
+    }
+
+    fn metric(&self, line: &str) -> bool {
+        let encoded = self.gateway.telemetry.encode();
+        encoded.lines().any(|found| found == line)
+    }
+}
+
+fn fine() -> BackendFindings {
+    BackendFindings {
+        findings: Vec::new(),
+        queue: None,
+    }
+}
+
+fn failing() -> BackendFindings {
+    BackendFindings {
+        findings: vec![("store", Finding::error("no answer").passing())],
+        queue: None,
+    }
+}
+
+#[tokio::test]
+async fn a_gateway_that_never_had_its_backends_is_not_ready() {
+    let rig = rig("").await;
+    let monitor = rig.monitor();
+    assert!(!monitor.take(&failing()));
+    assert!(!rig.readiness.get());
+    assert_eq!(rig.readiness.troubles().all, ["store: no answer"]);
+    assert!(monitor.take(&fine()));
+    assert!(rig.readiness.get());
+}
+
+#[tokio::test]
+async fn a_backend_that_fails_later_is_told_and_the_gateway_stays_ready() {
+    let rig = rig("").await;
+    let monitor = rig.monitor();
+    monitor.take(&fine());
+    assert!(!monitor.take(&failing()));
+    assert!(rig.readiness.get());
+    assert_eq!(rig.readiness.troubles().all, ["store: no answer"]);
+}
+
+#[tokio::test]
+async fn clocks_too_far_apart_make_the_gateway_unready_until_they_agree() {
+    let rig = rig("").await;
+    let monitor = rig.monitor();
+    for (ahead, ready) in [(9_999, true), (10_000, false), (0, true)] {
+        rig.skew.observe(0, 0, ahead, Duration::ZERO);
+        monitor.take(&fine());
+        assert_eq!(rig.readiness.get(), ready, "{ahead} ms");
+        let is_wrong = rig.gateway.clock_is_wrong.load(Ordering::SeqCst);
+        assert_eq!(
+            is_wrong, !ready,
+            "by a wrong clock nothing is refused for good"
+        );
+    }
+    rig.skew.observe(12_500, 12_500, 0, Duration::ZERO);
+    monitor.take(&fine());
+    assert!(!rig.readiness.get());
+    let troubles = rig.readiness.troubles();
+    let told = "the clocks of this machine and of sqs are 12.5 s apart";
+    assert_eq!(troubles.all, [told]);
+    assert!(rig.metric("hookgate_clock_skew_seconds{backend=\"sqs\"} -12.5"));
+}
+
+#[tokio::test]
+async fn what_the_queue_takes_at_most_is_followed_while_the_gateway_serves() {
+    let rig = rig("").await;
+    let monitor = rig.monitor();
+    let takes = |max_message| BackendFindings {
+        findings: Vec::new(),
+        queue: Some(QueueFacts {
+            retention: Retention {
+                queue: DAY,
+                dead_letters: None,
+            },
+            max_message,
+        }),
+    };
+    let holds = || rig.gateway.queue_limits.load().max_message;
+    monitor.take(&takes(256 << 10));
+    assert_eq!(
+        holds(),
+        256 << 10,
+        "the queue's, where that is less than the configuration's"
+    );
+    monitor.take(&takes(4 << 20));
+    assert_eq!(holds(), 1 << 20);
+}
+
+#[tokio::test]
+async fn a_ttl_found_too_short_later_is_told_and_the_gateway_stays_ready() {
+    let rig = rig("[tenants.a.sources.s]\nplugin = \"github\"\nclaim_ttl = \"10days\"\n").await;
+    let monitor = rig.monitor();
+    let kept = |queue: u32, dead: u32| BackendFindings {
+        findings: Vec::new(),
+        queue: Some(QueueFacts {
+            retention: Retention {
+                queue: queue * DAY,
+                dead_letters: Some(dead * DAY),
+            },
+            max_message: 1 << 20,
+        }),
+    };
+    let retained = || rig.gateway.queue_limits.load().claims_live;
+    assert_eq!(
+        retained(),
+        15 * DAY,
+        "before a queue says how long it keeps messages"
+    );
+    monitor.take(&kept(4, 4));
+    assert_eq!(retained(), 10 * DAY);
+    assert!(rig.metric("hookgate_claim_ttl_missing_seconds 0"));
+    monitor.take(&kept(4, 14));
+    assert_eq!(retained(), 20 * DAY, "those that follow it do so at once");
+    let lacks = 9 * DAY.as_secs();
+    assert!(rig.metric(&format!("hookgate_claim_ttl_missing_seconds {lacks}")));
+    assert!(rig.readiness.get());
+}

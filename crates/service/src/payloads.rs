@@ -1,0 +1,138 @@
+//! Runs the gateway's tasks for the payload store, and finds the problems that `check` reports about it.
+
+use std::cell::LazyCell;
+use std::sync::Arc;
+use std::time::{Duration, UNIX_EPOCH};
+
+use hookgate_backend::inspect::Retention;
+use hookgate_ingest::pipeline::Gateway;
+use hookgate_ingest::tenants::Tenants;
+use hookgate_payloads::{Directory, SPILL};
+use hookgate_settings::problem::KeyPath;
+use hookgate_settings::{Problem, Role, Settings};
+use hookgate_telemetry::target;
+use tokio::task::{JoinSet, spawn_blocking};
+
+use super::backends::Backends;
+use super::unused_bodies::BodyCollector;
+
+/// The time by which a large body outlives the retention of its message.
+const MARGIN: Duration = Duration::from_hours(24);
+
+/// The interval between clean-ups of a directory.
+const CLEAN_UP: Duration = Duration::from_hours(1);
+
+/// Reads the spill, and starts draining it and cleaning up. The tasks run until the result is dropped.
+pub(super) async fn start(gateway: &Arc<Gateway<Backends>>, settings: &Settings) -> JoinSet<()> {
+    let collector = BodyCollector::new(gateway, settings.consumers.is_some());
+    let mut tasks: JoinSet<()> = Arc::clone(gateway).open_spill().await.into_iter().collect();
+    tasks.extend(collector.map(BodyCollector::run));
+    if let Some(directory) = gateway
+        .payloads
+        .as_ref()
+        .and_then(|store| store.location().directory())
+    {
+        let (gateway, directory) = (Arc::clone(gateway), Directory::new(directory));
+        tasks.spawn(async move {
+            loop {
+                let (gateway, directory) = (Arc::clone(&gateway), directory.clone());
+                if let Ok(Err(error)) = spawn_blocking(move || clean_up(&gateway, &directory)).await {
+                    tracing::warn!(target: target::MONITOR, %error, "expired objects cannot be removed from the payload store");
+                }
+                tokio::time::sleep(CLEAN_UP).await;
+            }
+        });
+    }
+    tasks
+}
+
+fn clean_up(gateway: &Gateway<Backends>, directory: &Directory) -> std::io::Result<()> {
+    let (time, now) = (
+        |ms| UNIX_EPOCH + Duration::from_millis(ms),
+        gateway.clock.wall_ms(),
+    );
+    let retention = gateway.queue_limits.load().retention;
+    // The embedded queue's retention does not run while the gateway is stopped, or before the first consumer.
+    let earliest = LazyCell::new(|| {
+        gateway
+            .backend
+            .consumed()
+            .map_or(now, |queue| queue.earliest_sent_at(now).unwrap_or(0))
+    });
+    directory.clean_up(time(now), |written| {
+        retention.is_some_and(|retention| written + retention.total() + MARGIN < time(now))
+            && written + MARGIN < time(*earliest)
+    })
+}
+
+/// Warns of each source that loses events during an outage.
+pub(super) fn unprotected_sources(settings: &Settings, tenants: &Tenants) -> Vec<Problem> {
+    let what =
+        "the provider never retries and the source has no spill, so each 429 or 503 loses an event";
+    let hint = match settings.payloads {
+        Some(_) => "set `overload = \"spill\"`",
+        None => "add a [payloads] section, in which such events wait",
+    };
+    let warnings = settings.sources.iter().filter_map(|written| {
+        let source = tenants.find(written.tenant.as_str(), written.name.as_str())?;
+        let is_unprotected = !source.policy.spills
+            && source
+                .state
+                .as_ref()
+                .ok()?
+                .plugin
+                .manifest()
+                .never_retries();
+        is_unprotected.then(|| Problem::warning(written.path(), what).hint(hint))
+    });
+    warnings.collect()
+}
+
+/// Warns if the store's directory is on a temporary file system.
+pub(super) fn temporary_directory(settings: &Settings) -> Option<Problem> {
+    let mount = settings.payloads.as_ref()?.temporary_mount()?;
+    let what = format!(
+        "the directory is on {mount}, so the spill does not outlive its container or a reboot"
+    );
+    Some(
+        Problem::warning(KeyPath::new(&["payloads", "directory"]), what)
+            .hint("mount a persistent volume there, or use `url` with S3"),
+    )
+}
+
+/// Tries the store, and compares a bucket's lifecycle rules with the retention that a remote queue has `reported`.
+pub(super) fn inspect(settings: &Settings, reported: Option<Retention>) -> Vec<Problem> {
+    let (at, backend) = (|| KeyPath::new(&["payloads"]), &settings.backend);
+    let Some(location) = settings
+        .payloads
+        .as_ref()
+        .filter(|_| settings.role != Role::Worker)
+    else {
+        return Vec::new();
+    };
+    let retention = reported
+        .or(backend.queue.longest_retention())
+        .or(backend.policy.limited());
+    let warnings = async {
+        location
+            .check(SPILL)
+            .await
+            .map_err(|error| error.to_string())?;
+        Ok(location
+            .lifecycle_warnings(retention.map(|retention| retention.total() + MARGIN))
+            .await)
+    };
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build();
+    match runtime
+        .map_err(|error| error.to_string())
+        .and_then(|runtime| runtime.block_on(warnings))
+    {
+        Ok(warnings) => warnings
+            .into_iter()
+            .map(|what| Problem::warning(at(), what))
+            .collect(),
+        Err(error) => vec![Problem::error(at(), error)],
+    }
+}

@@ -1,0 +1,121 @@
+//! Finds the sources that only reject deliveries, for the notification `hookgate.source.rejecting`.
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use hookgate_consumer::hosted::ParkingHandle;
+use hookgate_ingest::pipeline::Gateway;
+use hookgate_listeners::admin::WorkerSlot;
+use hookgate_telemetry::{OutcomeLabel, target};
+use tokio::time::{Instant, sleep};
+
+use super::backends::Backends;
+
+const POLL: Duration = Duration::from_secs(5);
+
+/// The delay before a report that the store has not taken is repeated.
+const RETRY: Duration = Duration::from_mins(1);
+
+/// The number of rejections without a genuine delivery between them from which a source is reported.
+const REJECTIONS: u64 = 5;
+
+#[derive(Default)]
+struct SourceCounts {
+    genuine: u64,
+    /// The number of rejections when `genuine` last changed.
+    rejected: u64,
+    /// `None` at first, because an earlier process may have left an incident open.
+    is_reported: Option<bool>,
+    retry_at: Option<Instant>,
+}
+
+impl SourceCounts {
+    /// Takes the current totals, and returns whether the source is rejecting.
+    fn observe(&mut self, genuine: u64, rejected: u64) -> bool {
+        if genuine != self.genuine || rejected < self.rejected {
+            (self.genuine, self.rejected) = (genuine, rejected);
+        }
+        rejected - self.rejected >= REJECTIONS
+    }
+
+    fn is_report_due(&self, is_rejecting: bool) -> bool {
+        self.is_reported != Some(is_rejecting)
+            && (is_rejecting || self.genuine > 0)
+            && self.retry_at.is_none_or(|at| at <= Instant::now())
+    }
+}
+
+/// Reports to the parking store of the worker in this process, or else to `remote`. Never returns.
+pub(super) async fn watch(
+    gateway: &Gateway<Backends>,
+    worker: &WorkerSlot,
+    remote: Option<&ParkingHandle>,
+) {
+    let (mut known, mut is_failing) = (HashMap::<_, SourceCounts>::new(), false);
+    loop {
+        sleep(POLL).await;
+        let local = worker
+            .get()
+            .filter(|worker| worker.has_subscribers())
+            .map(ParkingHandle::of);
+        let Some(store) = local.as_ref().or(remote) else {
+            continue;
+        };
+        let (sources, mut before): (Vec<_>, _) = (
+            gateway.tenants.load().sources().cloned().collect(),
+            std::mem::take(&mut known),
+        );
+        for source in sources {
+            let (key, count) = ((source.tenant.clone(), source.name.clone()), |outcome| {
+                source.metrics.count(outcome)
+            });
+            let mut counts = before.remove(&key).unwrap_or_default();
+            let is_rejecting = counts.observe(
+                count(OutcomeLabel::Accepted) + count(OutcomeLabel::Duplicate),
+                count(OutcomeLabel::Rejected),
+            );
+            if counts.is_report_due(is_rejecting) {
+                let reported = store
+                    .report_source(key.0.as_str(), key.1.as_str(), is_rejecting)
+                    .await;
+                // A gateway without access to the store has left no incident open.
+                let reported = reported.or_else(|error| {
+                    (counts.is_reported.is_none() && !is_rejecting)
+                        .then_some(true)
+                        .ok_or(error)
+                });
+                if let (Err(error), false) = (
+                    &reported,
+                    std::mem::replace(&mut is_failing, reported.is_err()),
+                ) {
+                    tracing::warn!(target: target::MONITOR, %error, "`hookgate.source.rejecting` cannot be written to the parking store");
+                }
+                match reported {
+                    Ok(true) => counts.is_reported = Some(is_rejecting),
+                    _ => counts.retry_at = Some(Instant::now() + RETRY),
+                }
+            }
+            known.insert(key, counts);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn after_a_restart_only_a_genuine_delivery_ends_an_incident() {
+        let mut counts = SourceCounts::default();
+        assert!(!counts.observe(0, 1) && !counts.is_report_due(false));
+        assert!(!counts.observe(1, 1) && counts.is_report_due(false));
+    }
+
+    #[test]
+    fn rejections_beside_genuine_deliveries_are_no_incident() {
+        let mut counts = SourceCounts::default();
+        let results = [(1, 100), (1, 104), (1, 105), (2, 200)]
+            .map(|(genuine, rejected)| counts.observe(genuine, rejected));
+        assert_eq!(results, [false, false, true, false]);
+    }
+}

@@ -1,0 +1,390 @@
+//! Reloads the configuration, plugins, destinations and secrets while the gateway serves.
+//!
+//! A reload first reads, validates and compiles everything, and then applies the result in one step. Deliveries in
+//! flight finish with the configuration that they started with. A new error in any file rejects the whole change, and
+//! is reported in the log, in the metrics and at `/readyz`. Listeners, backends and limits cannot be reloaded.
+
+mod files;
+mod remote;
+#[cfg(test)]
+mod tests;
+
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use arc_swap::ArcSwap;
+use hookgate_config::watch::{SETTLED, WatchedFiles};
+use hookgate_consumer::hosted::PendingReload;
+use hookgate_ingest::pipeline::Gateway;
+use hookgate_ingest::tenants::Tenants;
+use hookgate_listeners::readiness::Readiness;
+use hookgate_listeners::sqs::AccessKeys;
+use hookgate_plugin_host::Sandbox;
+use hookgate_process::clock::after;
+use hookgate_settings::aws_environment::AwsEnvironment;
+use hookgate_settings::secret::SecretRef;
+use hookgate_settings::{LoadedConfig, Settings};
+use hookgate_telemetry::target;
+use remote::AwsRefresher;
+use tokio::signal::unix::Signal;
+use tokio::task::{JoinError, spawn_blocking};
+use tokio::time::Instant;
+
+use super::api::ApiService;
+use super::backends::Backends;
+use super::certificates::Certificates;
+use super::change::{self, ReloadPolicy};
+use super::compilers::compile;
+use super::start::{self, StartInputs};
+use super::worker::WorkerHost;
+use super::{ActiveConfig, history};
+
+/// The interval between attempts to fetch secrets while the gateway is not ready because they are missing.
+const STARTING: Duration = Duration::from_secs(2);
+
+/// The interval between attempts to write the last good copy of the configuration after a failure.
+const SAVING: Duration = Duration::from_secs(2);
+
+/// The maximum interval between checks of the certificates.
+const CERTIFICATE_CHECK: Duration = Duration::from_hours(1);
+
+/// Watches for changes and replaces the configuration of a running gateway.
+pub(super) struct Reloader {
+    file: PathBuf,
+    pending: Arc<PendingReload>,
+    sandbox: Arc<Sandbox>,
+    live: Arc<ArcSwap<ActiveConfig>>,
+    gateway: Arc<Gateway<Backends>>,
+    readiness: Arc<Readiness>,
+    access_keys: Arc<ArcSwap<AccessKeys>>,
+    worker: Arc<WorkerHost>,
+    certificates: Arc<Certificates>,
+    api: Option<Arc<ApiService>>,
+    tried: Mutex<LastAttempt>,
+}
+
+/// The state of the last reload attempt, whether it succeeded or not.
+struct LastAttempt {
+    /// The digests of the watched files at the time of the attempt.
+    files: WatchedFiles,
+    /// The digests of the watched files when the active configuration was loaded.
+    applied: WatchedFiles,
+    /// The settings that determine which files are watched.
+    settings: Settings,
+    /// The configuration and secrets that were fetched from AWS.
+    remote: AwsRefresher,
+}
+
+impl LastAttempt {
+    fn look(&self, file: &Path) -> WatchedFiles {
+        files::snapshot(file, &self.settings, &self.files)
+            .with_object(file, self.remote.fetched.text())
+    }
+}
+
+impl Reloader {
+    /// Creates the reloader for a gateway that was started with the configuration in `live`.
+    pub(super) fn new(
+        file: &Path,
+        fetched: AwsEnvironment,
+        sandbox: Arc<Sandbox>,
+        live: Arc<ArcSwap<ActiveConfig>>,
+        (gateway, worker, api): (
+            Arc<Gateway<Backends>>,
+            Arc<WorkerHost>,
+            Option<Arc<ApiService>>,
+        ),
+        readiness: Arc<Readiness>,
+        (access_keys, certificates): (Arc<ArcSwap<AccessKeys>>, Arc<Certificates>),
+    ) -> Arc<Self> {
+        let mut tried = LastAttempt {
+            files: WatchedFiles::default(),
+            applied: WatchedFiles::default(),
+            settings: live.load().loaded.settings.clone(),
+            remote: AwsRefresher::new(fetched, file),
+        };
+        tried.applied = tried.look(file);
+        // If the gateway started with the last good copy, record no files. The first poll then retries the S3 object
+        // even if it has not changed.
+        if readiness.refused().is_none() {
+            tried.files = tried.applied.clone();
+        }
+        let reload = Self {
+            file: file.to_owned(),
+            pending: worker.follow_file(file),
+            sandbox,
+            live,
+            gateway,
+            readiness,
+            access_keys,
+            worker,
+            certificates,
+            api,
+            tried: Mutex::new(tried),
+        };
+        reload.tried().remote.tell(&reload);
+        Arc::new(reload)
+    }
+
+    /// Polls the files and the secrets in AWS for changes, and reloads immediately on SIGHUP. Never returns.
+    pub(super) async fn watch(self: Arc<Self>, mut hangup: Signal) {
+        let mut changed: Option<WatchedFiles> = None;
+        let (mut looked, mut refreshed) = (Instant::now(), Instant::now());
+        loop {
+            let (watch, refresh) = self.pauses(changed.is_some());
+            let save = self
+                .tried()
+                .remote
+                .is_unsaved()
+                .then_some(SAVING)
+                .or(Some(CERTIFICATE_CHECK));
+            tokio::select! {
+                _ = hangup.recv() => {
+                    tracing::info!(
+                        target: target::RELOAD,
+                        "SIGHUP: reading the configuration and the plugins"
+                    );
+                    changed = None;
+                    let _ = self.blocking(|this, tried| tried.remote.fetched.fetch_text(&this.file)).await;
+                    self.attempt().await;
+                }
+                stamp = self.pending.next_poll(watch, looked, changed.is_some()) => {
+                    let now = self.blocking(Self::untried).await.unwrap_or_default();
+                    // If two consecutive polls see the same content, the files are no longer being written.
+                    let is_settled = now.is_some() && now == changed;
+                    changed = now.filter(|_| !is_settled);
+                    if is_settled {
+                        self.attempt().await;
+                    }
+                    if changed.is_none() {
+                        self.pending.finish(stamp);
+                    }
+                    looked = Instant::now();
+                }
+                () = after(refresh, refreshed) => {
+                    let _ = self.blocking(Self::refresh).await;
+                    refreshed = Instant::now();
+                }
+                // Every step retries the write and checks the certificates. This empty one covers a gateway that rarely polls.
+                () = after(save, Instant::now()) => {
+                    let _ = self.blocking(|_, _| ()).await;
+                }
+            }
+        }
+    }
+
+    /// Returns the interval for polling the files and the interval for refreshing secrets. `None` means disabled.
+    fn pauses(&self, is_changing: bool) -> (Option<Duration>, Option<Duration>) {
+        let settings = &self.live.load().loaded.settings;
+        let most = if is_changing { SETTLED } else { Duration::MAX };
+        let sooner = self
+            .readiness
+            .refresh_troubles()
+            .is_grave
+            .then_some(STARTING);
+        (
+            settings.watch.map(|every| every.min(most)),
+            sooner.or(settings.secret_refresh),
+        )
+    }
+
+    fn tried(&self) -> MutexGuard<'_, LastAttempt> {
+        self.tried.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Runs a step that may block on the disk or on AWS in the blocking thread pool, then refreshes the certificates and reports any
+    /// AWS problems.
+    async fn blocking<T: Send + 'static>(
+        self: &Arc<Self>,
+        step: fn(&Self, &mut LastAttempt) -> T,
+    ) -> Result<T, JoinError> {
+        let this = Arc::clone(self);
+        let work = move || {
+            let mut tried = this.tried();
+            let result = step(&this, &mut tried);
+            this.certificates.refresh(
+                &this.live.load_full().loaded.settings,
+                &tried.remote.fetched,
+            );
+            tried.remote.save_again(&this.file);
+            tried.remote.tell(&this);
+            result
+        };
+        spawn_blocking(work).await
+    }
+
+    /// Returns the current state of the watched files, or `None` if they are unchanged since the last attempt.
+    fn untried(&self, tried: &mut LastAttempt) -> Option<WatchedFiles> {
+        tried.remote.fetched.fetch_text(&self.file);
+        Some(tried.look(&self.file)).filter(|now| *now != tried.files)
+    }
+
+    /// Fetches the secrets from AWS again. This includes the secrets of a rejected change, which may have failed only
+    /// because a secret was missing.
+    fn refresh(&self, tried: &mut LastAttempt) {
+        let settings = &self.live.load_full().loaded.settings;
+        let all = settings.secrets().chain(tried.settings.secrets());
+        tried.remote.fetched.fetch_secrets(settings, all);
+        if tried.remote.rotate(self) && self.readiness.refused().is_some() {
+            tried.files = WatchedFiles::default();
+        }
+    }
+
+    /// Attempts a reload, and reports the result in the log, at `/readyz` and in the metrics.
+    async fn attempt(self: &Arc<Self>) {
+        let outcome = self.blocking(Self::try_files).await;
+        let outcome =
+            outcome.unwrap_or_else(|error| Err(format!("the reload failed unexpectedly: {error}")));
+        let is_taken = outcome.is_ok();
+        match &outcome {
+            Ok(sources) => tracing::info!(
+                target: target::RELOAD,
+                sources, "the configuration and the plugins were reloaded"
+            ),
+            Err(why) => tracing::error!(
+                target: target::RELOAD,
+                "the files as they are now are refused; what was before holds\n{why}"
+            ),
+        }
+        self.readiness.refuse(outcome.err());
+        // Update the metric last, so that a client that sees the new count also finds the reason at `/readyz`.
+        if let Some(worker) = self.worker.slot.get() {
+            worker.count_reload(is_taken);
+        }
+        self.gateway.telemetry.reloaded(is_taken);
+    }
+
+    fn try_files(&self, tried: &mut LastAttempt) -> Result<usize, String> {
+        // Record the files' state before loading them, so that the next poll detects a change made during the reload.
+        // The configuration names the other files, so it is recorded first, and they are recorded after it is parsed.
+        let of_config = files::configuration(&self.file, &tried.files);
+        let read = hookgate_settings::read(&self.file, &tried.remote.fetched);
+        let is_valid = read
+            .as_ref()
+            .is_ok_and(|loaded| !loaded.problems.has_errors());
+        let read = read.map(|loaded| loaded.for_role(tried.settings.role));
+        if is_valid && let Ok(loaded) = &read {
+            tried.settings = loaded.settings.clone();
+        }
+        tried.files = files::with_referenced(of_config, &tried.settings, &tried.files)
+            .with_object(&self.file, tried.remote.fetched.text());
+        let remote = &mut tried.remote;
+        let outcome = match read {
+            Ok(loaded) => compile(|| self.take(loaded, &mut remote.fetched)),
+            Err(problems) => Err(problems.to_string()),
+        };
+        if outcome.is_ok() {
+            remote.taken(self);
+        } else {
+            remote.rotate(self);
+        }
+        let settings = &self.live.load_full().loaded.settings;
+        if outcome.is_ok() {
+            log_rotated_files(settings, &tried.files, &tried.applied);
+            tried.applied.clone_from(&tried.files);
+        }
+        remote
+            .fetched
+            .secrets
+            .keep(settings.secrets().chain(tried.settings.secrets()));
+        outcome
+    }
+
+    /// Validates and compiles everything, and then applies the result. Returns the number of sources. After an
+    /// error, the previous configuration stays active.
+    fn take(&self, loaded: LoadedConfig, fetched: &mut AwsEnvironment) -> Result<usize, String> {
+        let (old, tenants) = (self.live.load_full(), self.gateway.tenants.load().of_file());
+        let telemetry = &self.gateway.telemetry;
+        let given = StartInputs {
+            role: old.loaded.settings.role,
+            has_worker: self.worker.slot.get().is_some(),
+            clock: &self.gateway.clock,
+            telemetry,
+            running: Some((&self.sandbox, &old, &tenants)),
+        };
+        let mut change = ReloadPolicy {
+            before: &old.registry,
+            sources_before: &tenants,
+            problems_before: &old.loaded.problems,
+            worker: self.worker.slot.get(),
+            object: fetched.text().map(<[u8]>::to_vec),
+            warnings: old.loaded.problems.none(),
+        };
+        let parts = start::assemble_from(loaded, &given, fetched, &mut change)?;
+        self.certificates.check_added(&parts.certificates)?;
+        change::judge_routes(&parts.loaded, &old.loaded, change.object.as_deref())?;
+        if let Some(retention) = self.gateway.queue_limits.load().retention {
+            let (short, _) = parts.loaded.outlives(retention);
+            if short.has_errors() {
+                return Err(short.to_string());
+            }
+        }
+        if let Some((api, control)) = self.api.as_ref().zip(parts.control.as_ref()) {
+            api.judge(control)?;
+        }
+        // This is the last step that can fail. It precedes the sources, so that a new source's events find their routes.
+        if let Some(worker) = parts.worker {
+            self.worker.apply(worker)?;
+        }
+        history::configure(&self.gateway.history, &parts.loaded, fetched);
+        for problem in change.warnings.iter() {
+            tracing::warn!(target: target::RELOAD, "{problem}");
+        }
+        for name in parts.registry.names() {
+            if let Some(file) = old.registry.file(name)
+                && parts.registry.file(name).is_none()
+            {
+                let file = file.display();
+                tracing::warn!(target: target::RELOAD, "the built-in plugin `{name}` is now used instead of {file}");
+            }
+        }
+        if !parts.fixed.is_empty() {
+            let sections = parts.fixed.join(", ");
+            tracing::warn!(target: target::RELOAD, "changes in {sections} take effect at the next start");
+        }
+        for (tenant, name) in tenants.sources().map(|source| source.names()) {
+            if parts.tenants.find(tenant, name).is_none() {
+                tracing::warn!(target: target::RELOAD, "/{tenant}/{name} was removed, and now responds with 404");
+            }
+        }
+        let count = parts.tenants.sources().count();
+        self.serve(&parts.tenants);
+        parts.consumers.hand_keys_to(&self.access_keys);
+        self.live.store(Arc::new(ActiveConfig {
+            loaded: parts.loaded,
+            registry: parts.registry,
+            keys: parts.keys,
+        }));
+        if let Some((api, control)) = self.api.as_ref().zip(parts.control) {
+            api.configure(self.live.load_full(), control);
+        }
+        Ok(count)
+    }
+
+    /// Replaces the sources of the configuration file.
+    fn serve(&self, file: &Tenants) {
+        let gateway = &self.gateway;
+        file.follow(&gateway.tenants.load());
+        gateway.tenants.rcu(|tenants| tenants.with_file(file));
+        let all = gateway.tenants.load();
+        gateway
+            .telemetry
+            .sources(all.unavailable(), all.forgeable());
+    }
+}
+
+/// Logs each source or listener with a secret file that has changed, in the same words as for a secret in AWS.
+fn log_rotated_files(settings: &Settings, now: &WatchedFiles, before: &WatchedFiles) {
+    let is_rotated =
+        |at: &SecretRef| matches!(at, SecretRef::File(path) if now.has_changed(path, before));
+    for source in settings.sources.as_slice() {
+        if source.secrets.values().flatten().any(is_rotated) {
+            let (tenant, name) = (source.tenant.as_str(), source.name.as_str());
+            tracing::info!(target: target::RELOAD, "/{tenant}/{name} now uses a new secret");
+        }
+    }
+    if settings.access_keys().any(is_rotated) {
+        tracing::info!(target: target::RELOAD, "[queue.listen] now uses a new secret");
+    }
+}

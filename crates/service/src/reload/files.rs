@@ -1,0 +1,124 @@
+//! Lists the files whose changes cause a reload: the configuration, plugins and secrets.
+
+use std::path::{Path, PathBuf};
+
+use hookgate_config::watch::{WatchedFiles, config_path, read_regular};
+use hookgate_plugin_host::file;
+use hookgate_settings::Settings;
+
+/// Takes a snapshot of the configuration, plugin and secret files. Reads only the files whose metadata differs from
+/// `before`.
+pub(super) fn snapshot(config: &Path, settings: &Settings, before: &WatchedFiles) -> WatchedFiles {
+    with_referenced(configuration(config, before), settings, before)
+}
+
+/// Takes a snapshot of only the configuration file.
+pub(super) fn configuration(config: &Path, before: &WatchedFiles) -> WatchedFiles {
+    WatchedFiles::default().with(config_path(config), before, read_regular)
+}
+
+/// Adds the plugin and secret files to a snapshot.
+pub(super) fn with_referenced(
+    files: WatchedFiles,
+    settings: &Settings,
+    before: &WatchedFiles,
+) -> WatchedFiles {
+    let secrets = settings
+        .reloadable_secrets()
+        .filter_map(|secret| Some(secret.path()?.to_owned()));
+    let plugins = plugin_files(&settings.plugin_directory.path);
+    files
+        .with(plugins, before, |path| file::read(path).ok())
+        .with(secrets, before, read_regular)
+}
+
+fn is_plugin(path: &Path) -> bool {
+    file::is_component(path) || file::is_preset(path)
+}
+
+/// Lists the plugin and preset files in a directory. The list is empty if the directory cannot be read.
+fn plugin_files(directory: &Path) -> Vec<PathBuf> {
+    let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
+    let paths = entries.map(|entry| entry.path());
+    paths.filter(|path| is_plugin(path)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+    use std::os::unix::fs::symlink;
+
+    use hookgate_settings::secret::ProcessEnvironment;
+
+    use super::*;
+
+    /// Returns a directory with a configuration, a plugin and a secret.
+    fn directory() -> tempfile::TempDir {
+        let at = tempfile::tempdir().unwrap();
+        fs::create_dir(at.path().join("plugins")).unwrap();
+        fs::write(at.path().join("plugins/a.wasm"), "a").unwrap();
+        fs::write(at.path().join("plugins/notes.txt"), "a").unwrap();
+        fs::write(at.path().join("key"), "secret").unwrap();
+        let text = "[tenants.t.sources.s]\nplugin = \"a\"\nsecrets.secret = [\"file:key\"]\n";
+        fs::write(at.path().join("hookgate.toml"), text).unwrap();
+        at
+    }
+
+    fn look(at: &tempfile::TempDir, before: &WatchedFiles) -> WatchedFiles {
+        let file = at.path().join("hookgate.toml");
+        let loaded = hookgate_settings::load(&file, &ProcessEnvironment).unwrap();
+        snapshot(&file, &loaded.settings, before)
+    }
+
+    #[test]
+    fn new_changed_replaced_and_removed_files_are_seen_and_touched_ones_are_not() {
+        let at = directory();
+        let path = |name: &str| at.path().join(name);
+        let mut last = look(&at, &WatchedFiles::default());
+        assert_eq!(last.paths().count(), 3, "{last:?}");
+        let mut is_seen = |what: &str, expected: bool| {
+            let now = look(&at, &last);
+            assert_eq!(now != last, expected, "{what}");
+            last = now;
+        };
+        is_seen("nothing", false);
+        fs::write(path("plugins/a.wasm"), "a").unwrap();
+        is_seen("the same bytes again", false);
+        fs::write(path("plugins/a.wasm"), "b").unwrap();
+        is_seen("in place", true);
+        fs::write(path("new"), "c").unwrap();
+        fs::rename(path("new"), path("plugins/a.wasm")).unwrap();
+        is_seen("by rename", true);
+        fs::write(path("plugins/b.json"), "{}").unwrap();
+        is_seen("a new one", true);
+        fs::remove_file(path("plugins/b.json")).unwrap();
+        is_seen("one less", true);
+        fs::write(path("plugins/notes.txt"), "b").unwrap();
+        is_seen("no plugin", false);
+        fs::write(path("key"), "rotated").unwrap();
+        is_seen("a secret", true);
+        fs::remove_file(path("key")).unwrap();
+        is_seen("no secret", true);
+    }
+
+    /// Kubernetes mounts a ConfigMap this way: each file is a link through the link `..data`, and an update replaces
+    /// only `..data`.
+    #[test]
+    fn links_that_lead_elsewhere_are_seen() {
+        let at = directory();
+        let path = |name: &str| at.path().join(name);
+        for (version, content) in [("v1", "one"), ("v2", "two")] {
+            fs::create_dir(path(version)).unwrap();
+            fs::write(path(version).join("c.wasm"), content).unwrap();
+        }
+        symlink("../v1", path("plugins/..data")).unwrap();
+        symlink("..data/c.wasm", path("plugins/c.wasm")).unwrap();
+        let before = look(&at, &WatchedFiles::default());
+        assert_eq!(before.paths().count(), 4, "{before:?}");
+        symlink("../v2", path("plugins/..new")).unwrap();
+        fs::rename(path("plugins/..new"), path("plugins/..data")).unwrap();
+        let now = look(&at, &before);
+        assert_ne!(now, before);
+        assert_eq!(look(&at, &now), now);
+    }
+}

@@ -1,0 +1,214 @@
+//! Applies secrets that were rotated in AWS, and reports secrets or configuration that cannot be refreshed.
+//!
+//! A rotation is not a reload: it reads neither the configuration nor the plugins, and it succeeds or fails separately
+//! for each source. Otherwise, an error in one source could leave another source with an outdated secret, and that
+//! source would reject its deliveries.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::sync::Arc;
+
+use hookgate_ingest::tenants::{Source, Tenants};
+use hookgate_listeners::readiness::HealthProblems;
+use hookgate_settings::api::ApiSettings;
+use hookgate_settings::aws_environment::AwsEnvironment;
+use hookgate_settings::s3_cache::LastGoodCopy;
+use hookgate_settings::secret::SecretRef;
+use hookgate_settings::sources::{PreviousSources, SourceContext};
+use hookgate_telemetry::target;
+
+use super::Reloader;
+use crate::ActiveConfig;
+use crate::consumers::ConsumerListenerConfig;
+use crate::history;
+
+/// The maximum number of problems that are reported individually. An outage causes one problem for every secret.
+const MAX_TOLD: usize = 20;
+
+/// The configuration and secrets that were fetched from AWS, and the current problems with them.
+pub(super) struct AwsRefresher {
+    pub fetched: AwsEnvironment,
+    /// For each source or listener that could not use its new secret, a message with the reason.
+    unusable: BTreeMap<String, String>,
+    /// If the last good copy of the configuration could not be written, its text and the error message.
+    unsaved: Option<(Vec<u8>, String)>,
+    /// True until the secrets have first been fetched from AWS. The gateway is not ready until then, but a later outage
+    /// does not affect readiness.
+    is_starting: bool,
+}
+
+impl AwsRefresher {
+    /// Creates a refresher from the values fetched at startup, and saves a copy of a configuration from S3.
+    pub(super) fn new(fetched: AwsEnvironment, file: &Path) -> Self {
+        let mut remote = Self {
+            fetched,
+            unusable: BTreeMap::new(),
+            unsaved: None,
+            is_starting: true,
+        };
+        remote.fetched.secrets.take_changed();
+        remote.save(file, remote.fetched.text().map(<[u8]>::to_vec));
+        remote
+    }
+
+    /// Records that a reload has applied all fetched values, and saves a copy of a configuration from S3.
+    pub(super) fn taken(&mut self, to: &Reloader) {
+        self.unusable.clear();
+        // The reload has already applied the secrets. This call logs which sources have a new secret.
+        self.rotate(to);
+        self.save(&to.file, self.fetched.text().map(<[u8]>::to_vec));
+    }
+
+    fn save(&mut self, file: &Path, text: Option<Vec<u8>>) {
+        self.unsaved = LastGoodCopy::of(file).zip(text).and_then(|(copy, text)| {
+            let why = copy.write(&text).err()?;
+            Some((text, why))
+        });
+    }
+
+    /// Returns whether the last good copy of the configuration could not be written.
+    pub(super) fn is_unsaved(&self) -> bool {
+        self.unsaved.is_some()
+    }
+
+    /// Retries writing the last good copy of the configuration, if the previous attempt failed.
+    pub(super) fn save_again(&mut self, file: &Path) {
+        if let Some((text, _)) = self.unsaved.take() {
+            self.save(file, Some(text));
+        }
+    }
+
+    /// Applies the secrets whose values have changed, and returns whether there were any.
+    pub(super) fn rotate(&mut self, to: &Reloader) -> bool {
+        let (changed, live) = (self.fetched.secrets.take_changed(), to.live.load_full());
+        let is_changed = |at: &SecretRef| at.at_aws().is_some_and(|at| changed.contains(at));
+        let settings = &live.loaded.settings;
+        let users = settings.sources.iter();
+        let users = users.filter(|source| source.references().any(is_changed));
+        let users = users.map(|source| (source.tenant.as_str(), source.name.as_str()));
+        self.renew_sources(&users.collect(), &live, to);
+        if settings.access_keys().any(is_changed) {
+            let (consumers, found) = ConsumerListenerConfig::read(&live.loaded, &self.fetched);
+            if self.takes(
+                "[queue.listen]".into(),
+                found.has_errors().then(|| found.to_string()),
+            ) {
+                consumers.hand_keys_to(&to.access_keys);
+            }
+        }
+        if settings.worker.secrets.iter().any(is_changed) {
+            self.renew_destinations(&live, to);
+        }
+        if settings.worker.history_secrets.iter().any(is_changed) {
+            history::configure(&to.gateway.history, &live.loaded, &self.fetched);
+        }
+        if let Some(api) = &to.api
+            && settings
+                .api
+                .iter()
+                .flat_map(ApiSettings::secrets)
+                .any(is_changed)
+        {
+            let (control, found) = live.loaded.control(&self.fetched);
+            let control = control
+                .ok_or_else(|| found.to_string())
+                .and_then(|control| api.judge(&control).map(|()| control));
+            self.takes(
+                "[api]".into(),
+                control
+                    .map(|control| api.configure(Arc::clone(&live), control))
+                    .err(),
+            );
+        }
+        for at in settings.fixed_secrets().filter(|at| is_changed(at)) {
+            tracing::warn!(target: target::RELOAD, "the new value of {at} takes effect at the next start");
+        }
+        !changed.is_empty()
+    }
+
+    fn renew_sources(
+        &mut self,
+        users: &BTreeSet<(&str, &str)>,
+        live: &ActiveConfig,
+        to: &Reloader,
+    ) {
+        if users.is_empty() {
+            return;
+        }
+        let (telemetry, before) = (&to.gateway.telemetry, to.gateway.tenants.load().of_file());
+        let (loaded, keys) = (&live.loaded, live.keys.as_ref());
+        let previous = PreviousSources::new(&loaded.settings.sources, &before);
+        let context = SourceContext { keys, telemetry };
+        let (renewed, _) = loaded.tenants_after(&previous, &live.registry, &self.fetched, &context);
+        let choose = |old: &Arc<Source>| {
+            let (tenant, name) = old.names();
+            let new = renewed.find(tenant, name).filter(|new| {
+                let error = || new.state.as_ref().err().map(|why| why.reason.clone());
+                users.contains(&(tenant, name))
+                    && (self.takes(format!("/{tenant}/{name}"), error()) || old.state.is_err())
+            });
+            Arc::clone(new.unwrap_or(old))
+        };
+        to.serve(&before.sources().map(choose).collect::<Tenants>());
+    }
+
+    /// Rebuilds the destinations. The worker keeps each one that is unchanged, or whose new secret is unusable.
+    fn renew_destinations(&mut self, live: &ActiveConfig, to: &Reloader) {
+        let Some(worker) = to.worker.slot.get() else {
+            return;
+        };
+        let (parts, found) = live.loaded.worker(&self.fetched);
+        let error = match parts {
+            Some(parts) => {
+                let broken = parts.plan.newly_unavailable(Some(worker));
+                let error = (!broken.is_empty()).then(|| broken.join("\n"));
+                to.worker.apply(parts).err().or(error)
+            }
+            None => Some(found.to_string()),
+        };
+        self.takes("a destination".into(), error);
+    }
+
+    /// Records whether `user`, a source, destination or listener, can use its new secrets. Returns `true` if it can.
+    fn takes(&mut self, user: String, error: Option<String>) -> bool {
+        let Some(why) = error else {
+            tracing::info!(target: target::RELOAD, "{user} now uses a new secret");
+            self.unusable.remove(&user);
+            return true;
+        };
+        let trouble = format!("{user} cannot use its new secret, and is left unchanged: {why}");
+        self.unusable.insert(user, trouble);
+        false
+    }
+
+    /// Reports the current problems at `/readyz` and in the metrics. Logs each problem when it first appears, and logs
+    /// once more when all are resolved.
+    pub(super) fn tell(&mut self, to: &Reloader) {
+        let unsaved = self.unsaved.iter().map(|(_, why)| why);
+        let own = unsaved.chain(self.unusable.values()).cloned();
+        let mut all: Vec<_> = own.chain(self.fetched.troubles(&to.file)).collect();
+        to.gateway.telemetry.refresh_troubles(all.len());
+        if let Some(more @ 1..) = all.len().checked_sub(MAX_TOLD) {
+            all.truncate(MAX_TOLD);
+            all.push(format!(
+                "{more} more secrets have problems: `hookgate check` lists all of them"
+            ));
+        }
+        let told = to.readiness.refresh_troubles();
+        for trouble in all.iter().filter(|trouble| !told.all.contains(trouble)) {
+            tracing::error!(target: target::RELOAD, "{trouble}");
+        }
+        if all.is_empty() && !told.all.is_empty() {
+            tracing::info!(target: target::RELOAD, "all problems with the configuration and secrets from AWS are resolved");
+        }
+        let live = to.live.load();
+        self.is_starting = self.is_starting
+            && self
+                .fetched
+                .secrets
+                .is_cut_off(live.loaded.settings.secrets_for_readiness());
+        let is_grave = self.is_starting;
+        to.readiness
+            .refresh_trouble(HealthProblems { all, is_grave });
+    }
+}

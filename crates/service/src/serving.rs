@@ -1,0 +1,276 @@
+//! Opens the listeners, serves until a signal arrives, and shuts down in order.
+//!
+//! Shutdown follows the path of an event. The gateway stops accepting deliveries and finishes those in flight. Then the
+//! worker finishes or releases its events. The admin listener and the consumers' listener close last.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::OptionFuture;
+use hookgate_listeners::Ingress;
+use hookgate_listeners::admin::AdminHandler;
+use hookgate_listeners::admin::backup::BackupEndpoint;
+use hookgate_net::address::connectable;
+use hookgate_process::admin::AdminAccess;
+use hookgate_process::signals::StopSignals;
+use hookgate_settings::tls::TlsListener;
+use hookgate_settings::{Role, Settings};
+use hookgate_telemetry::target;
+use tokio::net::TcpListener;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::watch;
+use tokio::task::JoinHandle;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::consumers::{self, ConsumerListenerConfig};
+use super::monitor::Monitor;
+use super::{Addresses, Service, ServiceError, backlog_limit, payloads, process_limits, rejecting};
+
+/// How long events in flight may take to finish after the gateway stops accepting deliveries. A claim that is still
+/// unsettled after that is safe to abandon.
+const DRAIN: Duration = Duration::from_secs(30);
+
+/// The maximum number of connections to the management API. Its clients must not use up the file descriptors.
+const API_CONNECTIONS: usize = 256;
+
+impl Service {
+    /// Returns a copy of the settings that does not keep the sources in memory after a reload has replaced them.
+    fn settings_without_sources(&self) -> Settings {
+        Settings {
+            sources: Arc::default(),
+            ..self.live.load().loaded.settings.clone()
+        }
+    }
+
+    pub(super) async fn serve_all(
+        &self,
+        access: AdminAccess,
+        consumers: ConsumerListenerConfig,
+        tell: impl FnOnce(&Addresses),
+    ) -> Result<(), ServiceError> {
+        let settings = self.settings_without_sources();
+        let (ingress, admin_key) = match settings.role {
+            Role::All | Role::Gateway => (
+                hookgate_listeners::listen(settings.listen, "server.listen")
+                    .await
+                    .map(Some),
+                "admin.listen",
+            ),
+            Role::Worker => (Ok(None), "worker.admin_listen"),
+        };
+        let ingress = ingress.map_err(|error| ServiceError::because(&error))?;
+        let admin = hookgate_listeners::listen(settings.admin_listen, admin_key).await;
+        let admin = admin.map_err(|error| ServiceError::because(&error))?;
+        let (clock, telemetry) = (&self.gateway.clock, &self.gateway.telemetry);
+        let consumed = self.gateway.backend.consumed();
+        let consumers = consumers
+            .open(
+                self.certificates.of(TlsListener::Queue),
+                consumed,
+                self.gateway.payloads.clone(),
+                clock,
+                telemetry,
+            )
+            .await;
+        let consumers = consumers.map_err(|error| ServiceError::because(&error))?;
+        let api = self.listen_for_api(&settings, ingress.as_ref()).await?;
+        let hangup = signal(SignalKind::hangup()).map_err(|error| ServiceError::because(&error))?;
+        let signals = StopSignals::new().map_err(|error| ServiceError::because(&error))?;
+        if let Some(store) = self.gateway.payloads.clone() {
+            tokio::spawn(self.gateway.history.clone().copy_large_bodies(store));
+        }
+        self.worker.start(
+            admin
+                .local_addr()
+                .map_err(|error| ServiceError::because(&error))?,
+        );
+        let _renewal = self
+            .certificates
+            .renewer(&settings)
+            .map(|renewer| AbortOnDropHandle::new(tokio::spawn(renewer.start())));
+        tell(&Addresses {
+            ingress: ingress.as_ref().map(at).unwrap_or_default(),
+            admin: at(&admin),
+            is_tls: ingress.is_some() && settings.is_tls,
+            queue: consumers.as_ref().map(consumers::BoundListener::url),
+            api: api
+                .as_ref()
+                .map(|api| url(api, self.certificates.of(TlsListener::Api).is_some())),
+        });
+        let reload = tokio::spawn(Arc::clone(&self.reload).watch(hangup));
+        let mut limits = settings.http.clone();
+        limits.max_connections = process_limits::raise_file_limit(limits.max_connections);
+        let of_queue = limits.clone();
+        let consumers = consumers.map(|opened| opened.serve(of_queue, Arc::clone(telemetry)));
+        let served = self
+            .serve_on((ingress, admin, api), limits, access, signals)
+            .await;
+        reload.abort();
+        // After a second signal, exit without waiting for consumers.
+        let waits = !matches!(served, Err(ServiceError::Hurried));
+        if let Some(consumers) = consumers.filter(|_| waits) {
+            consumers.stop().await;
+        }
+        served
+    }
+
+    /// Opens the management API's listener, if the API is on and this process is a gateway.
+    async fn listen_for_api(
+        &self,
+        settings: &Settings,
+        ingress: Option<&TcpListener>,
+    ) -> Result<Option<TcpListener>, ServiceError> {
+        let (Some(api), Some(of_api), Some(ingress)) = (&self.api, &settings.api, ingress) else {
+            return Ok(None);
+        };
+        let listener = hookgate_listeners::listen(of_api.listen, "api.listen").await;
+        let listener = listener.map_err(|error| ServiceError::because(&error))?;
+        api.listens_at(url(ingress, settings.is_tls), url(&listener, of_api.is_tls));
+        Ok(Some(listener))
+    }
+
+    /// Serves the management API until `stopped` is closed.
+    fn serve_api(
+        &self,
+        listener: Option<TcpListener>,
+        limits: &hookgate_listeners::ConnectionLimits,
+        stopped: watch::Receiver<()>,
+    ) -> Option<JoinHandle<()>> {
+        let (listener, handler) = (listener?, Arc::clone(&self.api.as_ref()?.console));
+        let limits = hookgate_listeners::ConnectionLimits {
+            max_connections: API_CONNECTIONS,
+            ..limits.clone()
+        };
+        let telemetry = Arc::clone(&self.gateway.telemetry);
+        Some(tokio::spawn(hookgate_listeners::serve(
+            listener,
+            self.certificates.of(TlsListener::Api),
+            handler,
+            limits,
+            telemetry,
+            closed(stopped),
+        )))
+    }
+
+    /// Runs the periodic tasks until a signal arrives or the worker fails.
+    async fn run_until_stopped(
+        &self,
+        monitor: &Monitor,
+        signals: &mut StopSignals,
+    ) -> Result<(), ServiceError> {
+        tokio::select! {
+            () = signals.next() => Ok(()),
+            () = monitor.watch() => Ok(()),
+            () = backlog_limit::watch(&self.gateway, &self.worker.slot, &self.remote_parking) => Ok(()),
+            () = rejecting::watch(&self.gateway, &self.worker.slot, self.remote_parking.iter().flatten().next()) => Ok(()),
+            foreign = self.worker.stores.watch(&self.readiness) => Err(ServiceError::because(&foreign)),
+            () = self.gateway.telemetry.sum_up() => Ok(()),
+            Some(()) = OptionFuture::from(self.api.as_ref().map(|api| api.watch(&self.gateway, &self.readiness))) => Ok(()),
+            // Exit, so that a supervisor restarts the process. Otherwise nothing would be delivered any more.
+            () = self.worker.ended() => Err(ServiceError::Failed("the worker stopped unexpectedly".into())),
+        }
+    }
+
+    async fn serve_on(
+        &self,
+        (ingress, admin, api): (Option<TcpListener>, TcpListener, Option<TcpListener>),
+        limits: hookgate_listeners::ConnectionLimits,
+        access: AdminAccess,
+        mut signals: StopSignals,
+    ) -> Result<(), ServiceError> {
+        let readiness = Arc::clone(&self.readiness);
+        let settings = self.settings_without_sources();
+        readiness.set(true);
+        let monitor = Monitor::new(
+            Arc::clone(&self.live),
+            Arc::clone(&self.gateway),
+            Arc::clone(&readiness),
+        );
+        monitor.take(&self.look);
+        let payload_tasks = payloads::start(&self.gateway, &settings).await;
+        let telemetry = || Arc::clone(&self.gateway.telemetry);
+        let (stop_ingress, ingress_stopped) = watch::channel(());
+        let (stop_admin, admin_stopped) = watch::channel(());
+        let api = self.serve_api(api, &limits, ingress_stopped.clone());
+        let follower = self.api.as_ref().map(|api| api.follower.clone());
+        let deliveries = ingress.map(|ingress| {
+            let handler = Ingress::new(Arc::clone(&self.gateway), limits.clone())
+                .behind(settings.proxies.clone());
+            tokio::spawn(hookgate_listeners::serve(
+                ingress,
+                self.certificates.of(TlsListener::Ingress),
+                Arc::new(handler.with_follower(follower)),
+                limits.clone(),
+                telemetry(),
+                closed(ingress_stopped),
+            ))
+        });
+        let handler = AdminHandler::new(Arc::clone(&self.gateway), Arc::clone(&readiness), access);
+        let handler = handler.with_worker(Arc::clone(&self.worker.slot), deliveries.is_some());
+        let handler = handler.with_backups(BackupEndpoint::new(
+            self.gateway.backend.embedded(),
+            settings.worker.sections.parking_directory(),
+            admin_stopped.clone(),
+        ));
+        let operators = tokio::spawn(hookgate_listeners::serve(
+            admin,
+            None,
+            Arc::new(handler),
+            limits,
+            telemetry(),
+            closed(admin_stopped),
+        ));
+        let ended = self.run_until_stopped(&monitor, &mut signals).await;
+        tracing::info!(
+            target: target::SERVE,
+            delay = ?settings.drain_delay,
+            hint = "a second signal (Ctrl-C, SIGTERM) ends the process immediately",
+            "draining"
+        );
+        readiness.set(false);
+        let drained = async {
+            tokio::time::sleep(settings.drain_delay).await;
+            drop(stop_ingress);
+            for listener in deliveries.into_iter().chain(api) {
+                let _ = listener.await;
+            }
+            drop(payload_tasks);
+            let is_settled = self.gateway.drain(DRAIN).await;
+            self.worker.stop().await;
+            self.gateway.history.close().await;
+            is_settled
+        };
+        let drained = tokio::select! {
+            drained = drained => drained,
+            () = signals.next() => {
+                // Leak the gateway, because closing its database on a hung disk would prevent the exit.
+                std::mem::forget(Arc::clone(&self.gateway));
+                return Err(ServiceError::Hurried);
+            }
+        };
+        drop(stop_admin);
+        let _ = operators.await;
+        tracing::info!(target: target::SERVE, settled = drained, "stopped");
+        ended
+    }
+}
+
+/// Returns the local address of a listener as text.
+fn at(listener: &TcpListener) -> String {
+    listener
+        .local_addr()
+        .map_or_else(|_| "?".into(), |address| address.to_string())
+}
+
+/// Returns the URL at which a client on this machine reaches a listener.
+fn url(listener: &TcpListener, is_tls: bool) -> String {
+    let address = listener
+        .local_addr()
+        .map_or_else(|_| "?".into(), |address| connectable(address).to_string());
+    format!("{}://{address}", if is_tls { "https" } else { "http" })
+}
+
+/// Resolves when the channel's sender has been dropped.
+async fn closed(mut channel: watch::Receiver<()>) {
+    while channel.changed().await.is_ok() {}
+}

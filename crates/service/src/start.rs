@@ -1,0 +1,216 @@
+//! The startup stages: configuration file, TLS, admin token, consumers' keys, sandbox, plugins, key cache, sources
+//! and destinations.
+//!
+//! Starting, checking and reloading run the same stages in the same order, so that their behavior cannot diverge. They
+//! differ only in their [`ProblemPolicy`], which decides how to handle the problems that a stage finds. Callers that
+//! need backends and listeners open them afterwards.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use hookgate_consumer::hosted::WorkerPlan;
+use hookgate_control::ControlSettings;
+use hookgate_ingest::tenants::Tenants;
+use hookgate_plugin_host::keys::KeyCache;
+use hookgate_plugin_host::{Sandbox, SandboxError};
+use hookgate_process::admin::AdminToken;
+use hookgate_process::clock::SharedClock;
+use hookgate_providers::registry::Registry;
+use hookgate_settings::aws_environment::AwsEnvironment;
+use hookgate_settings::sources::{PreviousSources, SourceContext};
+use hookgate_settings::{LoadedConfig, Problems, Role, WorkerParts};
+use hookgate_telemetry::SharedTelemetry;
+use hookgate_tls::ServerCertificate;
+
+use super::ActiveConfig;
+use super::consumers::ConsumerListenerConfig;
+
+/// A startup stage.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum StartStage {
+    /// Parses and validates the configuration file.
+    Configuration,
+    /// Loads the listeners' certificates.
+    Tls,
+    /// Reads the admin listener's token.
+    AdminToken,
+    /// Reads the access keys of the consumers' listener.
+    Consumers,
+    /// Reads the keys and the token of the management API.
+    Api,
+    /// Loads the plugin files.
+    Plugins,
+    /// Creates the cache of verification keys that are fetched from URLs.
+    Keys,
+    /// Builds each source from its secrets and options, and tests it with a sample delivery.
+    Sources,
+    /// Reads the secrets of the worker's queue and parking store.
+    Worker,
+    /// Builds each destination from its secrets and settings.
+    Destinations,
+}
+
+/// Decides how to handle the problems that the startup stages find. Serving, checking and reloading each have one
+/// policy.
+pub(super) trait ProblemPolicy {
+    /// The error that aborts the remaining stages.
+    type Refusal;
+
+    /// Handles the problems that a stage found. Returning an error aborts the remaining stages.
+    fn judge(&mut self, stage: StartStage, found: Problems) -> Result<(), Self::Refusal>;
+
+    /// Returns the error for a configuration file that cannot be read or parsed.
+    fn unreadable(&mut self, found: Problems) -> Self::Refusal;
+
+    /// Returns the error for a plugin sandbox that cannot be created.
+    fn no_sandbox(&mut self, error: &SandboxError) -> Self::Refusal;
+
+    /// Examines the loaded plugins. Returning an error aborts the remaining stages.
+    fn judge_plugins(&mut self, _plugins: &Registry) -> Result<(), Self::Refusal> {
+        Ok(())
+    }
+
+    /// Examines the finished sources. Returning an error rejects the configuration.
+    fn judge_sources(&mut self, _tenants: &Tenants) -> Result<(), Self::Refusal> {
+        Ok(())
+    }
+
+    /// Examines the worker's destinations and their problems. Returning an error rejects the configuration.
+    fn judge_destinations(
+        &mut self,
+        _plan: &WorkerPlan,
+        found: Problems,
+    ) -> Result<(), Self::Refusal> {
+        self.judge(StartStage::Destinations, found)
+    }
+}
+
+/// The inputs of the startup stages, other than the configuration file.
+pub(super) struct StartInputs<'a> {
+    /// The part of the configuration that this process runs.
+    pub role: Role,
+    /// Whether a worker is running, which then needs a plan even from a configuration without routes.
+    pub has_worker: bool,
+    /// The gateway's clock.
+    pub clock: &'a SharedClock,
+    /// The gateway's metrics.
+    pub telemetry: &'a SharedTelemetry,
+    /// During a reload, the sandbox, the active configuration and the sources of the running gateway.
+    pub running: Option<(&'a Arc<Sandbox>, &'a ActiveConfig, &'a Tenants)>,
+}
+
+/// The result of the startup stages: all parts of a gateway except the backends and listeners.
+pub(super) struct GatewayParts {
+    /// The parsed configuration.
+    pub loaded: LoadedConfig,
+    /// The listeners' certificates, by name.
+    pub certificates: Vec<(String, ServerCertificate)>,
+    /// The token that the admin listener requires, if any.
+    pub admin_token: Option<AdminToken>,
+    /// The settings of the consumers' listener, which is not open yet.
+    pub consumers: ConsumerListenerConfig,
+    /// The settings of the control store, if the management API is on.
+    pub control: Option<ControlSettings>,
+    /// The sandbox that compiles and runs plugins.
+    pub sandbox: Arc<Sandbox>,
+    /// The loaded plugins.
+    pub registry: Registry,
+    /// The cache of verification keys that are fetched from URLs.
+    pub keys: Option<Arc<KeyCache>>,
+    /// The sources of all tenants.
+    pub tenants: Tenants,
+    /// The worker's plan and queues, if this process runs a worker.
+    pub worker: Option<WorkerParts>,
+    /// The configuration sections that have changed but cannot be reloaded. They were reset to their active values.
+    pub fixed: Vec<&'static str>,
+}
+
+/// Runs the startup stages. A configuration in S3 must already be in `fetched`. This function fetches the secrets.
+pub(super) fn assemble<P: ProblemPolicy>(
+    file: &Path,
+    given: &StartInputs<'_>,
+    fetched: &mut AwsEnvironment,
+    policy: &mut P,
+) -> Result<GatewayParts, P::Refusal> {
+    let loaded =
+        hookgate_settings::read(file, fetched).map_err(|found| policy.unreadable(found))?;
+    assemble_from(loaded.for_role(given.role), given, fetched, policy)
+}
+
+/// Like [`assemble`], for a configuration that has already been read and reduced to the role.
+pub(super) fn assemble_from<P: ProblemPolicy>(
+    mut loaded: LoadedConfig,
+    given: &StartInputs<'_>,
+    fetched: &mut AwsEnvironment,
+    policy: &mut P,
+) -> Result<GatewayParts, P::Refusal> {
+    policy.judge(StartStage::Configuration, loaded.problems.clone())?;
+    // A reload fetches secrets from the region that the gateway started with, because the same names may have different
+    // values in another region.
+    let in_force = given.running.map_or(&loaded, |(_, live, _)| &live.loaded);
+    fetched.fetch_secrets(&in_force.settings, loaded.settings.secrets());
+    let (certificates, found) = loaded.certificates(fetched, given.clock.wall_ms() / 1000);
+    policy.judge(StartStage::Tls, found)?;
+    let (admin_token, found) = loaded.admin_token(fetched);
+    policy.judge(StartStage::AdminToken, found)?;
+    let (consumers, found) = ConsumerListenerConfig::read(&loaded, fetched);
+    policy.judge(StartStage::Consumers, found)?;
+    let (sandbox, fixed) = if let Some((sandbox, live, _)) = given.running {
+        let fixed = loaded.settings.keep_fixed(&live.loaded.settings);
+        (Arc::clone(sandbox), fixed)
+    } else {
+        let sandbox = Sandbox::new(loaded.settings.plugin.clone());
+        let sandbox = sandbox.map_err(|error| policy.no_sandbox(&error))?;
+        (Arc::new(sandbox), Vec::new())
+    };
+    given.telemetry.show_idle(loaded.settings.idle_metrics);
+    let (control, found) = loaded.control(fetched);
+    policy.judge(StartStage::Api, found)?;
+    let (registry, found) = match given.running {
+        Some((_, live, _)) => loaded.plugins_after(&sandbox, &live.registry),
+        None => loaded.plugins(&sandbox),
+    };
+    policy.judge(StartStage::Plugins, found)?;
+    policy.judge_plugins(&registry)?;
+    let kept = given.running.and_then(|(_, live, _)| live.keys.clone());
+    let (keys, found) = match kept {
+        Some(keys) => (Some(keys), loaded.problems.none()),
+        None => loaded.keys(given.clock, given.telemetry),
+    };
+    policy.judge(StartStage::Keys, found)?;
+    let previous = given
+        .running
+        .map(|(_, live, tenants)| PreviousSources::new(&live.loaded.settings.sources, tenants));
+    let context = SourceContext {
+        keys: keys.as_ref(),
+        telemetry: given.telemetry,
+    };
+    let (tenants, found) =
+        loaded.tenants_after(&previous.unwrap_or_default(), &registry, fetched, &context);
+    policy.judge(StartStage::Sources, found)?;
+    policy.judge_sources(&tenants)?;
+    let mut worker = None;
+    if given.has_worker
+        || (given.role != Role::Gateway && loaded.settings.worker.sections.delivers())
+    {
+        let (parts, found) = loaded.worker(fetched);
+        match &parts {
+            Some(parts) => policy.judge_destinations(&parts.plan, found)?,
+            None => policy.judge(StartStage::Worker, found)?,
+        }
+        worker = parts;
+    }
+    Ok(GatewayParts {
+        loaded,
+        certificates,
+        admin_token,
+        consumers,
+        control,
+        sandbox,
+        registry,
+        keys,
+        tenants,
+        worker,
+        fixed,
+    })
+}

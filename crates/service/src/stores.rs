@@ -1,0 +1,79 @@
+//! Keeps a missing, emptied or foreign store from being mistaken for a new one.
+//!
+//! The embedded queue and the parking store record each other's ids. `comparison` has the rules, `pair` applies them
+//! without changing anything, and `guard` applies them in a running process and writes the records. `accept` is the
+//! operator's way to continue after a loss. `directories` covers the stores whose loss does not stop delivery.
+//! For SQS, `control_record` takes the place of the queue's record.
+
+mod accept;
+mod comparison;
+mod control_record;
+mod directories;
+mod guard;
+mod pair;
+
+pub use accept::{accept_parking_loss, accept_queue_loss};
+pub(super) use guard::StoreGuard;
+use hookgate_embedded::identity::QueueIdentity;
+use hookgate_settings::problem::KeyPath;
+use hookgate_settings::secret::Environment;
+use hookgate_settings::settings::WorkerQueue;
+use hookgate_settings::{Problem, Role, Settings};
+pub use pair::{IdentityError, StorePair};
+
+/// Warns of each store on this machine that the other processes of a shared queue would need too.
+pub(super) fn unshared(settings: &Settings) -> Vec<Problem> {
+    let is_shared = match &settings.worker_queue {
+        WorkerQueue::Local => false,
+        WorkerQueue::Sqs { .. } => true,
+        // Processes beside the gateway's database use the same directories.
+        WorkerQueue::Listener { directory, .. } => {
+            !directory.as_ref().is_some_and(|path| path.exists())
+        }
+    };
+    if !is_shared {
+        return Vec::new();
+    }
+    let sections = &settings.worker.sections;
+    let has_worker = sections.delivers() && settings.role != Role::Gateway;
+    hookgate_consumer::hosted::LocalStores {
+        parking: has_worker && sections.parking_directory().is_some(),
+        history: sections.history_directory().is_some(),
+        payloads: settings
+            .payloads
+            .as_ref()
+            .is_some_and(|store| store.directory().is_some()),
+    }
+    .warnings()
+}
+
+/// Warns if the queue's record of the other stores cannot be read. The next change replaces it.
+pub(super) fn damaged_record(settings: &Settings) -> Vec<Problem> {
+    let queue = settings
+        .embedded_queue()
+        .filter(|queue| QueueIdentity::is_damaged(queue));
+    Vec::from_iter(queue.map(|queue| {
+        let what = format!(
+            "the file IDENTITY in {} is damaged or unreadable, so the queue records the stores that it finds",
+            queue.display()
+        );
+        Problem::warning(KeyPath::new(&["queue"]), what)
+    }))
+}
+
+/// Records the history and payload directories, and returns the warnings for a start. Call this before either is used.
+pub(super) fn prepare_directories(settings: &Settings) -> Vec<Problem> {
+    let problems = [unshared(settings), directories::problems(settings)].concat();
+    directories::record(settings);
+    problems
+}
+
+/// Returns the findings of `check`. They are warnings, because the command may run on another machine than the gateway.
+pub(super) fn problems(settings: &Settings, environment: &impl Environment) -> Vec<Problem> {
+    let mut problems = directories::problems(settings);
+    problems.extend(damaged_record(settings));
+    let findings = StorePair::of(settings, environment).map(|pair| pair.findings());
+    let warning = |what| Problem::warning(KeyPath::new(&["parking"]), what);
+    problems.extend(findings.into_iter().flatten().map(warning));
+    problems
+}

@@ -1,0 +1,356 @@
+//! Reads and compares the embedded queue and the parking store of a configuration, without changing their records.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use hookgate_backend::store::StoreError;
+use hookgate_consumer::hosted::{ParkingHandle, parking_file};
+use hookgate_consumer::parking::ParkingError;
+use hookgate_consumer::worker::ParkingSettings;
+use hookgate_control::Location;
+use hookgate_embedded::identity::QueueIdentity;
+use hookgate_embedded::{DatabaseOpenError, loss};
+use hookgate_net::proxy::Proxy;
+use hookgate_settings::secret::Environment;
+use hookgate_settings::settings::WorkerQueue;
+use hookgate_settings::{Role, Settings};
+
+use super::comparison::{StoreComparison, StoreMismatch};
+use super::control_record::ControlRecord;
+
+/// The time after which a shared parking store counts as unreachable.
+pub(super) const TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The time limit for reading all keys of a shared parking store that has just responded.
+const SCAN_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// An empty file beside the parking file of a separate worker. It shows that the store belongs to an embedded queue,
+/// which a gateway cannot read from the store while the worker has it open.
+pub(super) const QUEUE_MARKER: &str = "HAS-QUEUE";
+
+/// The reason why the stores do not belong together, or why their records cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum IdentityError {
+    #[error("{message}")]
+    Mismatch {
+        kind: StoreMismatch,
+        message: String,
+    },
+    #[error("the parking store did not respond in time")]
+    Timeout,
+    #[error(transparent)]
+    Parking(#[from] ParkingError),
+    #[error(transparent)]
+    Queue(#[from] DatabaseOpenError),
+    #[error("cannot advance the embedded queue's sequence numbers: {0}")]
+    Sequence(#[from] StoreError),
+    #[error(transparent)]
+    Io(#[from] io::Error),
+}
+
+/// The locations of the queue and the parking store.
+#[derive(Clone)]
+pub struct StorePair {
+    /// The directory of the embedded queue, or `None` for another kind of queue.
+    pub(super) queue: Option<PathBuf>,
+    pub(super) parking: ParkingSettings,
+    pub(super) proxy: Option<Proxy>,
+    pub(super) role: Role,
+    /// The URL of an SQS queue, and the control store that keeps its record.
+    sqs: Option<(String, Location)>,
+    delivers: bool,
+    has_listener: bool,
+}
+
+pub(super) fn block_on<T>(
+    work: impl Future<Output = Result<T, IdentityError>>,
+) -> Result<T, IdentityError> {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()?;
+    runtime.block_on(Box::pin(work))
+}
+
+impl StorePair {
+    pub fn new(settings: &Settings, parking: ParkingSettings) -> Self {
+        Self {
+            queue: settings.embedded_queue().map(Path::to_owned),
+            parking,
+            proxy: settings.secrets_at.proxy.clone(),
+            role: settings.role,
+            sqs: None,
+            delivers: settings.worker.sections.delivers(),
+            has_listener: settings.consumers.is_some(),
+        }
+    }
+
+    /// Returns `None` if the secrets of the parking store are unusable.
+    pub fn of(settings: &Settings, environment: &impl Environment) -> Option<Self> {
+        let sections = &settings.worker.sections;
+        let control = settings
+            .api
+            .as_ref()
+            .and_then(|api| match api.store_directory() {
+                Some(directory) => Some(Location::Directory(directory.to_owned())),
+                None => sections.control_location(environment).ok().flatten(),
+            });
+        Some(
+            Self::new(settings, sections.parking(environment).ok()?)
+                .with_control(settings, control),
+        )
+    }
+
+    /// Uses the record in `control` if the queue is at SQS.
+    pub fn with_control(mut self, settings: &Settings, control: Option<Location>) -> Self {
+        if let WorkerQueue::Sqs { url, .. } = &settings.worker_queue {
+            self.sqs = control.map(|control| (url.clone(), control));
+        }
+        self
+    }
+
+    /// Returns `None` for a parking file, because each worker has its own.
+    pub(super) fn control_record(&self) -> Option<ControlRecord> {
+        let (url, control) = self.sqs.as_ref()?;
+        self.parking_directory().is_none().then(|| ControlRecord {
+            control: control.clone(),
+            name: format!("{url} {}", self.location()),
+        })
+    }
+
+    /// Fails if the control store records another parking store. With `adopts`, it records this one if it has none.
+    /// Returns whether there is a record.
+    pub(super) async fn compare_with_control(
+        &self,
+        record: &ControlRecord,
+        store: &ParkingHandle,
+        adopts: bool,
+    ) -> Result<bool, IdentityError> {
+        let get_or_insert = |id| tokio::time::timeout(TIMEOUT, record.get_or_insert(id));
+        // The record is read first, because a concurrent first start writes it last.
+        let mut recorded = get_or_insert(None).await.map_err(io::Error::from)??;
+        let found = self.within(TIMEOUT, store.identity()).await?.id;
+        if adopts && recorded.is_none() && found.is_some() {
+            recorded = get_or_insert(found.clone())
+                .await
+                .map_err(io::Error::from)??;
+        }
+        match (recorded, found) {
+            (None, _) => Ok(false),
+            (Some(_), None) => Err(self.error(StoreMismatch::ParkingLost)),
+            (recorded, found) if recorded == found => Ok(true),
+            _ => Err(self.error(StoreMismatch::OtherParking)),
+        }
+    }
+
+    fn has_worker(&self) -> bool {
+        self.delivers && self.role != Role::Gateway
+    }
+
+    pub(super) fn parking_directory(&self) -> Option<&Path> {
+        match &self.parking {
+            ParkingSettings::File(directory) => Some(directory),
+            ParkingSettings::Table(_) | ParkingSettings::Database(_) => None,
+        }
+    }
+
+    /// Returns the text that the queue records. It omits a file's path, because a wrong path is a mistake to detect.
+    fn location(&self) -> String {
+        match &self.parking {
+            ParkingSettings::File(_) => "a file".into(),
+            ParkingSettings::Table(table) => format!("the DynamoDB table `{}`", table.table),
+            ParkingSettings::Database(database) => {
+                format!("the PostgreSQL schema `{}`", database.schema)
+            }
+        }
+    }
+
+    pub(super) fn error(&self, kind: StoreMismatch) -> IdentityError {
+        let queue = self.queue.as_deref().unwrap_or(Path::new("")).display();
+        let restore_files = "restore a backup with `hookgate restore DIR`";
+        let (parking, restore) = match self.parking_directory() {
+            Some(directory) => (
+                directory.join(parking_file::FILE).display().to_string(),
+                restore_files,
+            ),
+            None => (self.location(), "restore it from the database's backup"),
+        };
+        let owner = match &self.sqs {
+            Some((url, _)) => format!("the queue {url}"),
+            None => format!("the embedded queue in {queue}"),
+        };
+        let message = match kind {
+            StoreMismatch::QueueLost => format!(
+                "the embedded queue in {queue} is missing or empty, but the parking store in {parking} belongs to one\n\
+                 hint: if that queue is on another machine, give this one its own parking store; otherwise check the \
+                 path, {restore_files}, or give up the queued events with `hookgate stores accept-loss queue`"
+            ),
+            StoreMismatch::ParkingLost => format!(
+                "the parking store in {parking} is missing or empty, although it was used before\n\
+                 hint: check [parking], {restore}, or give up its backlogs, parked events and pauses with \
+                 `hookgate stores accept-loss parking`"
+            ),
+            StoreMismatch::OtherQueue => format!(
+                "the parking store in {parking} belongs to another queue than the embedded queue in {queue}\n\
+                 hint: each queue needs its own parking store; check where both are, or {restore_files}; if the right \
+                 one is lost, run `hookgate stores accept-loss queue` or `hookgate stores accept-loss parking`"
+            ),
+            StoreMismatch::OtherParking => format!(
+                "the parking store in {parking} is not the one that {owner} was used with\n\
+                 hint: check [parking], {restore}, or give up the previous store's events with \
+                 `hookgate stores accept-loss parking`"
+            ),
+        };
+        IdentityError::Mismatch { kind, message }
+    }
+
+    /// Limits the time of a call to a shared store.
+    pub(super) async fn within<T>(
+        &self,
+        limit: Duration,
+        call: impl Future<Output = Result<T, ParkingError>>,
+    ) -> Result<T, IdentityError> {
+        if self.parking_directory().is_some() {
+            return Ok(call.await?);
+        }
+        let result = tokio::time::timeout(limit, call).await;
+        Ok(result.map_err(|_| IdentityError::Timeout)??)
+    }
+
+    /// Returns whether the queue records a parking store at the configured location.
+    fn is_recorded(&self) -> bool {
+        let queue = self.queue.as_deref().and_then(QueueIdentity::read);
+        let recorded = queue.and_then(|queue| queue.parking);
+        recorded.is_some_and(|recorded| recorded.location == self.location())
+    }
+
+    /// Fails if a worker would create a parking file in place of a lost one.
+    pub(super) fn expect_parking_file(&self) -> Result<(), IdentityError> {
+        let is_lost = |directory| {
+            parking_file::is_lost(directory)
+                || (parking_file::is_absent(directory) && self.is_recorded())
+        };
+        if self.parking_directory().is_some_and(is_lost) {
+            return Err(self.error(StoreMismatch::ParkingLost));
+        }
+        Ok(())
+    }
+
+    /// Fails if the parking store is known to be lost, so that a command neither reports it as empty nor creates it.
+    /// Call this outside a runtime.
+    pub fn expect_parking(&self) -> Result<(), IdentityError> {
+        match self.parking_directory() {
+            // The file may have moved to another machine with its worker.
+            Some(directory) if !self.delivers || (self.has_listener && !directory.exists()) => {
+                Ok(())
+            }
+            Some(_) => self.expect_parking_file(),
+            None if self.is_recorded() || self.sqs.is_some() => match block_on(self.inspect(false))
+            {
+                Err(
+                    lost @ IdentityError::Mismatch {
+                        kind: StoreMismatch::ParkingLost,
+                        ..
+                    },
+                ) => Err(lost),
+                _ => Ok(()),
+            },
+            None => Ok(()),
+        }
+    }
+
+    /// Fails if opening the queue would create a database in place of a lost one.
+    pub async fn expect_queue(&self) -> Result<(), IdentityError> {
+        if !self.queue.as_deref().is_some_and(loss::is_unused) {
+            return Ok(());
+        }
+        let is_marked = self.role != Role::Worker
+            && self
+                .parking_directory()
+                .is_some_and(|directory| directory.join(QUEUE_MARKER).exists());
+        match Box::pin(self.inspect(false)).await {
+            Err(lost @ IdentityError::Mismatch { .. }) => Err(lost),
+            Err(IdentityError::Parking(ParkingError::InUse(_))) if is_marked => {
+                Err(self.error(StoreMismatch::QueueLost))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Reads the records of both stores, and with `scans` the positions of the stored events. Returns `None` if there
+    /// is no embedded queue to compare.
+    pub(super) async fn read(
+        &self,
+        store: &ParkingHandle,
+        scans: bool,
+    ) -> Result<Option<StoreComparison>, IdentityError> {
+        let Some(directory) = &self.queue else {
+            return Ok(None);
+        };
+        // Each value is read before the one that a running process keeps ahead of it.
+        let queue = QueueIdentity::read(directory);
+        if queue.is_none() && (self.role == Role::Worker || !loss::is_unused(directory)) {
+            return Ok(None);
+        }
+        let parking = self.within(TIMEOUT, store.identity()).await?;
+        let mut found = StoreComparison {
+            queue,
+            parking,
+            location: self.location(),
+            ..StoreComparison::default()
+        };
+        if found
+            .mismatch()
+            .map_or(scans, |kind| kind == StoreMismatch::ParkingLost)
+        {
+            found.stored_sequence = self.within(SCAN_TIMEOUT, store.last_sequence()).await?;
+        }
+        found.sequence = hookgate_embedded::last_sequence(directory).unwrap_or(0);
+        Ok(Some(found))
+    }
+
+    /// Like [`Self::read`], for a parking store that this process does not have open. A mismatch is an error.
+    pub(super) async fn inspect(
+        &self,
+        scans: bool,
+    ) -> Result<Option<StoreComparison>, IdentityError> {
+        if let Some(record) = self.control_record() {
+            let store = ParkingHandle::open_for_command(&self.parking, self.proxy.clone(), false);
+            let store = Box::pin(store).await?;
+            Box::pin(self.compare_with_control(&record, &store, false)).await?;
+        }
+        if self.queue.is_none()
+            || self
+                .parking_directory()
+                .is_some_and(parking_file::is_absent)
+        {
+            return Ok(None);
+        }
+        let read = async |store: &ParkingHandle| self.read(store, scans).await;
+        let found = ParkingHandle::inspect(&self.parking, self.proxy.clone(), read).await??;
+        match found.as_ref().and_then(StoreComparison::mismatch) {
+            // A gateway does not depend on the file of a separate worker.
+            Some(StoreMismatch::ParkingLost | StoreMismatch::OtherParking)
+                if !self.has_worker() && self.parking_directory().is_some() =>
+            {
+                Ok(None)
+            }
+            Some(kind) => Err(self.error(kind)),
+            None => Ok(found),
+        }
+    }
+
+    /// Describes what a start would fail with or log. Other checks report a store that cannot be read.
+    pub(super) fn findings(&self) -> Vec<String> {
+        if self.has_worker()
+            && let Err(lost) = self.expect_parking_file()
+        {
+            return vec![lost.to_string()];
+        }
+        match block_on(self.inspect(true)) {
+            Ok(Some(found)) => found.warnings(),
+            Err(IdentityError::Mismatch { message, .. }) => vec![message],
+            Ok(None) | Err(_) => Vec::new(),
+        }
+    }
+}

@@ -1,0 +1,123 @@
+//! Lets the worker read a queue in the same process directly, without the SQS protocol.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::Duration;
+
+use hookgate_backend::queue::QueueError;
+use hookgate_backend::queue::consume::{
+    Consume, HandleError, QueueId, ReceiptHandle, ReceiveRequest, ReceivedMessage,
+};
+use hookgate_consumer::broker::{Broker, BrokerError, Pulled};
+use hookgate_consumer::engine::Limits;
+use hookgate_consumer::event::Event;
+use tokio::sync::Semaphore;
+use tokio_util::sync::CancellationToken;
+
+/// How long a pull waits for a message.
+const WAIT: Duration = Duration::from_secs(20);
+
+/// One queue of `Q`, as the worker's engine sees it.
+pub(super) struct LocalBroker<Q> {
+    queues: Arc<Q>,
+    queue: QueueId,
+    limits: Limits,
+    /// Whether the last pull succeeded. While this is false, pulls do not wait, so that the worker is ready at once.
+    is_working: AtomicBool,
+    /// Allows only one pull to wait, because every commit wakes each waiting pull.
+    waiting: Semaphore,
+    interrupt: CancellationToken,
+}
+
+impl<Q: Consume> LocalBroker<Q> {
+    pub fn new(queues: Arc<Q>, queue: QueueId, limits: Limits) -> Self {
+        Self {
+            queues,
+            queue,
+            limits,
+            is_working: AtomicBool::new(false),
+            waiting: Semaphore::new(1),
+            interrupt: CancellationToken::new(),
+        }
+    }
+
+    fn handle(&self, receipt: &str) -> Result<ReceiptHandle, BrokerError> {
+        ReceiptHandle::parse(receipt, self.queue).ok_or_else(|| lost(HandleError::Unknown))
+    }
+}
+
+fn lost(error: HandleError) -> BrokerError {
+    BrokerError::Lost(error.to_string())
+}
+
+/// Converts the result of an operation on one message.
+fn single(result: Result<Vec<Result<(), HandleError>>, QueueError>) -> Result<(), BrokerError> {
+    match result
+        .map_err(|error| BrokerError::Unavailable(error.to_string()))?
+        .pop()
+    {
+        Some(result) => result.map_err(lost),
+        None => Err(BrokerError::Unavailable("no response".into())),
+    }
+}
+
+fn pulled(ReceivedMessage { handle, held, .. }: ReceivedMessage) -> Pulled {
+    let body = held.message.body_text().into_owned();
+    Pulled {
+        event: Event::new(
+            held.message,
+            body,
+            &held.sequence.to_string(),
+            held.receives,
+        ),
+        receipt: handle.text(),
+    }
+}
+
+impl<Q: Consume> Broker for LocalBroker<Q> {
+    async fn pull(&self, max: usize) -> Result<Vec<Pulled>, BrokerError> {
+        let waiting = self.waiting.try_acquire();
+        let may_wait = waiting.is_ok() && self.is_working.load(Relaxed);
+        let request = ReceiveRequest {
+            max,
+            capacity: Some(self.limits.max_in_flight),
+            visibility: self.limits.visibility,
+            wait: if may_wait { WAIT } else { Duration::ZERO },
+            attempt: None,
+            stop: self.interrupt.clone(),
+        };
+        let received = self.queues.receive(self.queue, &request).await;
+        self.is_working.store(received.is_ok(), Relaxed);
+        let received = received.map_err(|error| BrokerError::Unavailable(error.to_string()))?;
+        Ok(received.into_iter().map(pulled).collect())
+    }
+
+    async fn hide(&self, receipt: &str, hidden: Duration) -> Result<(), BrokerError> {
+        single(
+            self.queues
+                .hide(self.queue, vec![(self.handle(receipt)?, hidden)])
+                .await,
+        )
+    }
+
+    async fn delete(&self, receipt: &str) -> Result<(), BrokerError> {
+        single(
+            self.queues
+                .delete(self.queue, vec![self.handle(receipt)?])
+                .await,
+        )
+    }
+
+    async fn max_receives(&self) -> Option<u64> {
+        Some(self.queues.policy().max_receives.into())
+    }
+
+    async fn retention_period(&self) -> Option<Duration> {
+        Some(self.queues.policy().kept(self.queue))
+    }
+
+    fn interrupt_pulls(&self) -> bool {
+        self.interrupt.cancel();
+        true
+    }
+}

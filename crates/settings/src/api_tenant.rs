@@ -1,0 +1,159 @@
+//! Reads a tenant that the management API defines, with the code that reads the tenants of the file.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::mem::take;
+use std::path::Path;
+
+use hookgate_config::document::Document;
+use hookgate_config::watch::read_regular;
+use hookgate_consumer::hosted::preview::{Audience, Previewer};
+use hookgate_consumer::hosted::{TenantPlan, tables};
+use hookgate_control::{ControlSettings, Location, RouteCoverage, TenantConfig};
+
+use super::aws_environment::AwsEnvironment;
+use super::problem::Problems;
+use super::secret::{Environment, ProcessEnvironment};
+use super::settings::SourceSettings;
+use super::{Config, LoadedConfig, validate, worker};
+
+/// This process's environment, with the secrets of one tenant.
+pub struct TenantEnvironment<'a>(pub &'a TenantConfig);
+
+impl Environment for TenantEnvironment<'_> {
+    fn variable(&self, name: &str) -> Option<Vec<u8>> {
+        ProcessEnvironment.variable(name)
+    }
+
+    /// A pipe or a device could block all changes to tenants.
+    fn file(&self, path: &Path) -> io::Result<Vec<u8>> {
+        std::fs::metadata(path)?;
+        read_regular(path)
+            .ok_or_else(|| io::Error::other("it is not a regular file that this user can read"))
+    }
+
+    fn stored_secret(&self, index: usize) -> Option<Vec<u8>> {
+        Some(self.0.secrets.get(index)?.as_bytes().to_vec())
+    }
+}
+
+/// A tenant of the management API, before its plugins and secrets are used.
+pub struct ApiTenant {
+    /// The tenant's sources.
+    pub sources: Vec<SourceSettings>,
+    /// The problems that have been found so far.
+    pub problems: Problems,
+    delivery: tables::Tenant,
+}
+
+impl LoadedConfig {
+    /// Reads the secrets of `[api]`. Returns `None` if the file has no such section, or `None` and an error if a secret is
+    /// unusable.
+    pub fn control(&self, environment: &impl Environment) -> (Option<ControlSettings>, Problems) {
+        let mut problems = self.problems.none();
+        let control = self.settings.api.as_ref().and_then(|api| {
+            let database = self.settings.worker.sections.control_location(environment);
+            let database = database
+                .map_err(|found| problems.add_all(found))
+                .unwrap_or_default();
+            api.read(database, environment, &mut problems)
+        });
+        (control, self.located(problems))
+    }
+
+    /// Returns the location of the control store, if the API is on. Fetches only the secrets of its database.
+    pub fn control_location(&self) -> Result<Option<Location>, Problems> {
+        let Some(api) = &self.settings.api else {
+            return Ok(None);
+        };
+        let fetched = AwsEnvironment::secrets_of(&self.settings, &api.database_secrets);
+        let database = self
+            .settings
+            .worker
+            .sections
+            .control_location(&fetched)
+            .map_err(|found| {
+                let mut problems = self.problems.none();
+                problems.add_all(found);
+                self.located(problems)
+            })?;
+        Ok(database.or_else(|| Some(Location::Directory(api.directory.clone()))))
+    }
+
+    /// Parses and validates a tenant as if the file had it.
+    pub fn api_tenant(&self, tenant: &TenantConfig) -> ApiTenant {
+        let mut problems = self.problems.none();
+        let mut config: Config = Document::parse(&tenant.text, &mut problems)
+            .map(|(_, config)| config)
+            .unwrap_or_default();
+        let written = config.tenants.entry(tenant.name.clone()).or_default();
+        let delivery = tables::Tenant {
+            destinations: take(&mut written.destinations),
+            routes: take(&mut written.routes),
+            unmatched: written.unmatched,
+        };
+        ApiTenant {
+            sources: validate::api_tenant(config, &self.settings, &mut problems),
+            problems,
+            delivery,
+        }
+    }
+
+    /// Builds the routes and destinations for a preview. `config` is `None` for a tenant of the file. This method blocks.
+    pub fn previewer(
+        &self,
+        tenant: &str,
+        config: Option<&TenantConfig>,
+        audience: Audience,
+    ) -> Previewer {
+        let delivery = config.map(|config| self.api_tenant(config).delivery);
+        self.settings
+            .worker
+            .sections
+            .previewer(tenant, delivery, audience)
+    }
+
+    /// Returns the destinations at which a change to a tenant may park waiting events. This method blocks.
+    pub fn destinations_losing_routes(
+        &self,
+        before: &TenantConfig,
+        after: &TenantConfig,
+    ) -> BTreeSet<String> {
+        self.settings.worker.sections.destinations_losing_routes(
+            &after.name,
+            self.api_tenant(before).delivery,
+            self.api_tenant(after).delivery,
+        )
+    }
+
+    /// Returns what becomes of a tenant's events whose type has no route. This method blocks.
+    pub fn route_coverage(&self, config: &TenantConfig) -> RouteCoverage {
+        let tenant = self.api_tenant(config);
+        // The API shows a tenant of the file without some of its keys, so its errors mean nothing.
+        let sources = worker::routed(&tenant.sources, &self.problems.none());
+        let sections = &self.settings.worker.sections;
+        RouteCoverage {
+            skips_by_default: sections.unmatched() == tables::Unmatched::Skip,
+            warnings: sections.partly_routed(&config.name, tenant.delivery, &sources),
+        }
+    }
+
+    /// Builds a tenant's destinations and routes, and adds their problems to its own.
+    pub fn tenant_plan(&self, config: &TenantConfig, tenant: &mut ApiTenant) -> TenantPlan {
+        let (sources, delivery) = (
+            worker::routed(&tenant.sources, &tenant.problems),
+            take(&mut tenant.delivery),
+        );
+        let sections = &self.settings.worker.sections;
+        let (plan, found) = sections.tenant_plan(
+            (&config.name, delivery),
+            &sources,
+            &TenantEnvironment(config),
+        );
+        let mut problems = tenant.problems.none();
+        problems.add_all(found);
+        problems.add_all(worker::unsearchable(&tenant.sources, sections).collect());
+        tenant.problems.extend_new(problems);
+        plan
+    }
+}

@@ -1,0 +1,88 @@
+//! Sets up the shared cache of keys that are fetched over HTTPS, and loads the certificate authorities that it trusts.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use hookgate_plugin_host::keys::KeyCache;
+use hookgate_plugin_host::keys::https::HttpsFetcher;
+use hookgate_process::clock::SharedClock;
+use hookgate_telemetry::SharedTelemetry;
+use rustls::RootCertStore;
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject;
+
+use super::LoadedConfig;
+use super::problem::{KeyPath, Problem, Problems};
+
+impl LoadedConfig {
+    /// Creates the cache that fetches providers' keys over HTTPS. Returns `None` if no source has `key_hosts`, and the
+    /// management API cannot add one.
+    pub fn keys(
+        &self,
+        clock: &SharedClock,
+        telemetry: &SharedTelemetry,
+    ) -> (Option<Arc<KeyCache>>, Problems) {
+        let mut problems = self.problems.none();
+        let is_needed = self
+            .settings
+            .sources
+            .iter()
+            .any(|s| !s.key_hosts.is_empty());
+        if !is_needed && (self.settings.api.is_none() || self.settings.role == super::Role::Worker)
+        {
+            return (None, problems);
+        }
+        let fetch = &self.settings.fetch;
+        let (roots, found) = match &fetch.certificate_authorities {
+            Some(path) => read(path),
+            None if is_needed => system(),
+            None => (system().0, Vec::new()),
+        };
+        problems.add_all(found);
+        self.document.locate(&mut problems);
+        let https = HttpsFetcher::new(roots.clone(), fetch.addresses.clone(), fetch.proxy.clone());
+        let (clock, telemetry) = (Arc::clone(clock), Arc::clone(telemetry));
+        (
+            Some(KeyCache::new(Box::new(https), roots, clock, telemetry)),
+            problems,
+        )
+    }
+}
+
+fn at() -> KeyPath {
+    KeyPath::new(&["fetch", "certificate_authorities"])
+}
+
+fn read(path: &Path) -> (RootCertStore, Vec<Problem>) {
+    let mut roots = RootCertStore::empty();
+    let refused = |reason: &dyn std::fmt::Display| {
+        let what = format!(
+            "cannot load certificate authorities from {}: {reason}",
+            path.display()
+        );
+        Problem::error(at(), what).hint("the file must contain certificates in PEM format")
+    };
+    let certificates = CertificateDer::pem_file_iter(path).and_then(Iterator::collect);
+    let certificates: Vec<_> = match certificates {
+        Ok(certificates) => certificates,
+        Err(error) => return (roots, vec![refused(&error)]),
+    };
+    match roots.add_parsable_certificates(certificates) {
+        (0, _) => (
+            roots,
+            vec![refused(&"the file contains no valid certificate")],
+        ),
+        _ => (roots, Vec::new()),
+    }
+}
+
+fn system() -> (RootCertStore, Vec<Problem>) {
+    let roots = hookgate_net::tls::system_roots();
+    if !roots.is_empty() {
+        return (roots, Vec::new());
+    }
+    let what = "the system has no certificate authorities, so no key can be fetched";
+    let problem = Problem::warning(at(), what)
+        .hint("install ca-certificates, or set this key to your own PEM file");
+    (roots, vec![problem])
+}

@@ -1,0 +1,157 @@
+//! Loads and validates the configuration: TOML text from a file, an environment variable or an S3 object.
+//!
+//! `docs/reference/configuration.md` is generated from the doc comments of the parsed fields. Unknown keys are errors,
+//! durations and sizes need a unit, and secrets are given as references, never inline. `validate` checks the fields
+//! against each other, and [`sources`] runs the checks that need plugins or secrets. Backend adapters never see the
+//! parsed types, only the plain settings derived from them.
+//!
+//! `[store]`, `[queue]` and `[aws]` each have one file that also defines their settings, so each kind of backend is
+//! configured in one place.
+
+mod acme;
+pub mod admin;
+pub mod api;
+pub mod api_tenant;
+mod aws;
+pub mod aws_environment;
+mod certificates;
+mod fetch;
+mod file;
+mod limits;
+pub mod listen;
+mod local_files;
+mod policy;
+mod proxy;
+mod queue;
+#[cfg(test)]
+mod reference;
+pub mod retention;
+mod role;
+pub mod s3_cache;
+pub mod secret;
+pub mod senders;
+pub mod settings;
+mod sizes;
+pub mod sources;
+mod sso;
+mod store;
+#[cfg(test)]
+mod tests;
+pub mod tls;
+mod tls_sections;
+mod validate;
+mod worker;
+
+use std::path::{Path, PathBuf};
+
+use aws_environment::AwsEnvironment;
+pub use file::{Config, Redelivery, Source};
+use hookgate_config::document::{Document, in_s3};
+pub use hookgate_config::problem;
+use hookgate_config::units;
+pub use policy::rule;
+pub use problem::{Problem, Problems, Severity};
+use secret::{Environment, SecretRefs};
+pub use settings::{Role, Settings};
+pub use worker::WorkerParts;
+
+/// A parsed configuration, together with the problems found in it.
+pub struct LoadedConfig {
+    /// The settings derived from the configuration.
+    pub settings: Settings,
+    /// The problems found in the configuration. After a successful [`load`], none of them is an error.
+    pub problems: Problems,
+    document: Document,
+}
+
+impl std::fmt::Debug for LoadedConfig {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Loaded")
+            .field("settings", &self.settings)
+            .field("problems", &self.problems)
+            .finish_non_exhaustive()
+    }
+}
+
+impl LoadedConfig {
+    /// Returns whether the configuration has no keys.
+    pub fn is_empty(&self) -> bool {
+        self.document.is_empty()
+    }
+
+    /// Sets each problem's line number to the line of the key that it concerns.
+    #[must_use]
+    pub fn located(&self, mut problems: Problems) -> Problems {
+        self.document.locate(&mut problems);
+        problems
+    }
+}
+
+/// Loads the configuration from a file, an environment variable or S3. Blocks during the request to S3.
+pub fn open(file: &Path) -> Result<LoadedConfig, Problems> {
+    load(file, &AwsEnvironment::text_of(file))
+}
+
+/// Reads a configuration and runs every check that needs no plugins or secrets. If a check finds an error, the
+/// configuration is unusable, and this function fails with all the problems that were found.
+pub fn load(file: &Path, environment: &impl Environment) -> Result<LoadedConfig, Problems> {
+    match read(file, environment) {
+        Ok(loaded) if loaded.problems.has_errors() => Err(loaded.problems),
+        read => read,
+    }
+}
+
+/// Reads a configuration like [`load`], but continues after errors so that the caller can report all problems together.
+/// Invalid values are replaced by their defaults, so a gateway must never be started from a result that has errors.
+/// Fails only if the text cannot be read or is not TOML.
+///
+/// If `file` is `env:NAME`, the text is read from that environment variable, so a container needs no file. Relative
+/// paths in the text are then resolved against the working directory. To read a file that has such a name, write
+/// `./env:NAME`.
+pub fn read(file: &Path, environment: &impl Environment) -> Result<LoadedConfig, Problems> {
+    let mut problems = Problems::of(file);
+    let Some((document, config)) = Document::read::<Config>(file, environment, &mut problems)
+    else {
+        return Err(problems);
+    };
+    let directory = directory_of(file);
+    let names: Vec<_> = config
+        .api
+        .iter()
+        .flat_map(|_| config.tenants.keys().cloned())
+        .collect();
+    let mut settings = validate::validate(config, directory, &mut problems);
+    if let Some(api) = &mut settings.api {
+        let written: Option<(_, api::FileTenants)> =
+            Document::read(file, environment, &mut problems.none());
+        // The file may have changed since it was first read, and the names must be those of the settings.
+        let mut written = written
+            .map(|(_, written)| written.tenants)
+            .unwrap_or_default();
+        let tenants = names
+            .into_iter()
+            .map(|name| written.remove_entry(&name).unwrap_or((name, false.into())));
+        api.file_tenants = api::FileTenants {
+            tenants: tenants.collect(),
+        }
+        .into();
+    }
+    document.locate(&mut problems);
+    Ok(LoadedConfig {
+        settings,
+        problems,
+        document,
+    })
+}
+
+/// Returns the base directory for relative paths in a configuration: the file's directory, or the working directory if
+/// the configuration is not a local file.
+pub fn directory_of(file: &Path) -> &Path {
+    let beside = file.parent().filter(|_| in_s3(file).is_none());
+    beside.unwrap_or(Path::new(""))
+}
+
+/// Returns the directory of an embedded database: the configured path or else `data`, resolved against `directory`.
+fn data_directory(directory: &Path, written: Option<&Path>) -> PathBuf {
+    directory.join(written.unwrap_or(Path::new("data")))
+}

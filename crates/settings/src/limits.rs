@@ -1,0 +1,191 @@
+//! The `[limits]` sections: their keys and their validation.
+
+use std::num::NonZeroU32;
+use std::time::Duration;
+
+use hookgate_ingest::tenants::{RateLimit, TenantLimits};
+use serde::Deserialize;
+
+use super::problem::{KeyPath, Problem, Problems};
+use super::units::{EventRate, Size};
+
+/// The default of `max_backlog`.
+const MAX_BACKLOG: u64 = 1_000_000;
+
+/// The default of `max_spill`.
+const MAX_SPILL: usize = 1 << 30;
+
+/// The longest time in which a tenant may be left to regain its burst. The rate limiter counts nanoseconds in 64 bits.
+const MAX_REFILL: Duration = Duration::from_hours(24 * 366);
+
+/// The [limits of a tenant](../guides/limits.md). `[limits]` sets the defaults, and `[tenants.TENANT.limits]` overrides
+/// single keys.
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct Limits {
+    /// Maximum rate of new events per gateway process, as a number per second or as a string such as `"600/m"` or
+    /// `"1000/h"`. Further events get 429. Default 0 (no limit).
+    pub rate: Option<EventRate>,
+    /// The number of new events that are accepted at once after an idle period. Default: the number in `rate`, rounded
+    /// up.
+    pub burst: Option<u32>,
+    /// Maximum size of a request body. Larger requests get 413. Default: the source's `max_body`, which also applies.
+    pub max_body: Option<Size>,
+    /// The number of events in [the backlog](../guides/failures.md#the-backlog) from which new events get 429. Default 1000000. 0
+    /// means no limit.
+    pub max_backlog: Option<u64>,
+    /// Maximum total size of the tenant's [spilled events](../guides/limits.md#the-spill), each of which counts as at least 4 KiB.
+    /// Further events get 429. Default `"1GiB"`.
+    pub max_spill: Option<Size>,
+}
+
+/// Returns `None` for a rate of zero.
+fn with_burst(rate: EventRate, burst: Option<u32>) -> Option<RateLimit> {
+    let EventRate { events, period } = rate;
+    #[allow(
+        clippy::cast_possible_truncation,
+        clippy::cast_sign_loss,
+        reason = "`EventRate::parse` has checked the range"
+    )]
+    let own_burst = NonZeroU32::new(events.ceil() as u32)?;
+    let interval =
+        Duration::try_from_secs_f64(period.as_secs_f64() / events).unwrap_or(Duration::MAX);
+    Some(RateLimit {
+        interval: interval.max(Duration::from_nanos(1)),
+        burst: burst.and_then(NonZeroU32::new).unwrap_or(own_burst),
+    })
+}
+
+impl Limits {
+    /// Returns the limits that result if these override `defaults`. A `rate` also replaces the default `burst`.
+    pub(super) fn over(&self, defaults: &Self) -> TenantLimits {
+        let burst = self
+            .burst
+            .or(defaults.burst.filter(|_| self.rate.is_none()));
+        let max_backlog = self
+            .max_backlog
+            .or(defaults.max_backlog)
+            .unwrap_or(MAX_BACKLOG);
+        TenantLimits {
+            rate: self
+                .rate
+                .or(defaults.rate)
+                .and_then(|rate| with_burst(rate, burst)),
+            max_body: self.max_body.or(defaults.max_body).map(|size| size.0),
+            max_backlog: Some(max_backlog).filter(|max| *max > 0),
+            max_spill: Some(
+                self.max_spill
+                    .or(defaults.max_spill)
+                    .map_or(MAX_SPILL, |size| size.0) as u64,
+            ),
+        }
+    }
+}
+
+/// Adds the problems of `[limits]` and of each tenant's limits.
+pub(super) fn validate<'a>(
+    defaults: &'a Limits,
+    tenants: impl Iterator<Item = (&'a str, &'a Limits)>,
+    server_max_body: usize,
+    problems: &mut Problems,
+) {
+    let tenants =
+        tenants.map(|(name, limits)| (KeyPath::new(&["tenants", name, "limits"]), limits));
+    for (at, limits) in std::iter::once((KeyPath::new(&["limits"]), defaults)).chain(tenants) {
+        let (rate, max_body) = (
+            limits.over(defaults).rate,
+            limits.max_body.map(|size| size.0),
+        );
+        for (key, is_zero) in [
+            ("burst", limits.burst == Some(0)),
+            ("max_body", max_body == Some(0)),
+            (
+                "max_spill",
+                limits.max_spill.is_some_and(|size| size.0 == 0),
+            ),
+        ] {
+            if is_zero {
+                problems.add_new(Problem::error(
+                    at.then(key),
+                    "the value must be greater than zero",
+                ));
+            }
+        }
+        if limits.burst.is_some() && rate.is_none() {
+            problems.add_new(Problem::warning(
+                at.then("burst"),
+                "this key has no effect without `rate`",
+            ));
+        }
+        if (limits.rate.is_some() || limits.burst.is_some())
+            && rate.is_some_and(|rate| rate.interval.saturating_mul(rate.burst.get()) > MAX_REFILL)
+        {
+            let problem = Problem::error(
+                at.clone(),
+                "at this `rate`, regaining one `burst` would take more than a year",
+            );
+            problems.add_new(problem.hint("raise `rate`, or lower `burst`"));
+        }
+        if max_body.is_some_and(|max| max > server_max_body) {
+            let what =
+                format!("`server.max_body` is lower ({server_max_body} bytes), and also applies");
+            problems.add_new(
+                Problem::warning(at.then("max_body"), what).hint("raise `server.max_body`"),
+            );
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn limits(text: &str) -> Result<Limits, toml::de::Error> {
+        toml::from_str(text)
+    }
+
+    #[test]
+    fn a_rate_is_read_as_people_write_it() {
+        for (text, interval, burst) in [
+            ("100", 10, 100),
+            ("0.5", 2_000, 1),
+            ("'100'", 10, 100),
+            ("'100/s'", 10, 100),
+            ("' 600 / Min '", 100, 600),
+            ("'30/10m'", 20_000, 30),
+        ] {
+            let rate = limits(&format!("rate = {text}"))
+                .unwrap()
+                .over(&Limits::default())
+                .rate
+                .unwrap();
+            assert_eq!(
+                (rate.interval, rate.burst.get()),
+                (Duration::from_millis(interval), burst),
+                "{text}"
+            );
+        }
+        for text in [
+            "-1", "nan", "inf", "true", "'fast'", "'5/'", "'5/0s'", "1e30",
+        ] {
+            let error = limits(&format!("rate = {text}")).unwrap_err();
+            assert!(error.message().contains("is not a rate"), "{text}: {error}");
+        }
+    }
+
+    #[test]
+    fn a_tenant_overrides_single_keys() {
+        let defaults = limits("rate = 10\nburst = 50\nmax_body = '1KiB'").unwrap();
+        let of = |text| limits(text).unwrap().over(&defaults);
+        let burst = |text| of(text).rate.map(|rate| rate.burst.get());
+        assert_eq!(
+            ["", "burst = 2", "rate = 1000", "rate = 0"].map(burst),
+            [Some(50), Some(2), Some(1_000), None]
+        );
+        assert_eq!(
+            (of("").max_body, of("").max_backlog),
+            (Some(1_024), Some(1_000_000))
+        );
+        assert_eq!(of("max_backlog = 0").max_backlog, None);
+    }
+}

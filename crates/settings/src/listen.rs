@@ -1,0 +1,174 @@
+//! Validates the settings for consumers of the embedded queue: the listener, message retention and access keys.
+//!
+//! Without `[queue.listen]`, the gateway opens no listener for consumers. Access keys use the same secret references as
+//! all other secrets.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::path::Path;
+use std::time::Duration;
+
+use hookgate_backend::queue::consume::{LimitsFrom, MOST_HIDDEN, QueuePolicy};
+use hookgate_listeners::sqs::access_secret::AccessSecret;
+use hookgate_listeners::sqs::{AccessKeys, key_id};
+
+use super::problem::{KeyPath, Problem, Problems};
+use super::queue::{Listen, SQS_MOST};
+use super::secret::{Environment, SecretRef};
+use super::units::shown;
+use super::{Config, LoadedConfig};
+
+/// The default of `queue.embedded.max_receives` if the file configures a worker.
+const WORKER_RECEIVES: u32 = 100;
+
+/// The settings of the listener for consumers of the embedded queue.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ConsumerSettings {
+    /// The address to listen on.
+    pub listen: SocketAddr,
+    /// Whether the listener uses TLS.
+    pub is_tls: bool,
+    /// References to the secrets of the access keys, by key id.
+    pub access_keys: BTreeMap<String, SecretRef>,
+}
+
+fn at(key: &str) -> KeyPath {
+    KeyPath::new(&["queue", "listen", key])
+}
+
+/// Validates `[queue.listen]` and returns its settings, or `None` if the section is absent.
+pub(super) fn consumers(
+    config: &Config,
+    directory: &Path,
+    problems: &mut Problems,
+) -> Option<ConsumerSettings> {
+    let listen = config.queue.listen.as_ref()?;
+    if !config.queue.kind.is_embedded() {
+        let what =
+            "this listener serves only the embedded queue, but `queue.kind` is not \"embedded\"";
+        let path = KeyPath::new(&["queue", "listen"]);
+        problems.add_new(
+            Problem::error(path, what)
+                .hint("remove this section; consumers of SQS connect to AWS directly"),
+        );
+    }
+    if listen.access_keys.is_empty() {
+        let what = "there are no access keys, so no consumer could connect";
+        problems.add_new(
+            Problem::error(at("access_keys"), what)
+                .hint("`hookgate queue keys new` creates a key and prints the line to add"),
+        );
+    }
+    for id in listen.access_keys.keys() {
+        if let Err(what) = key_id(id) {
+            problems.add_new(Problem::error(at("access_keys").then(id), what));
+        }
+    }
+    let keys = listen.access_keys.iter();
+    Some(ConsumerSettings {
+        listen: address(listen, problems),
+        is_tls: listen.tls_certificate.is_some(),
+        access_keys: keys
+            .map(|(id, at)| (id.clone(), at.below(directory)))
+            .collect(),
+    })
+}
+
+fn address(listen: &Listen, problems: &mut Problems) -> SocketAddr {
+    listen.address.parse().unwrap_or_else(|_| {
+        let what = format!("{:?} is not an IP address and a port", listen.address);
+        let problem = Problem::error(at("address"), what);
+        problems.add_new(
+            problem.hint(
+                "write it as \"127.0.0.1:9324\" or \"[::]:9324\"; host names are not resolved",
+            ),
+        );
+        SocketAddr::from(([127, 0, 0, 1], 0))
+    })
+}
+
+/// Validates `[queue.embedded]` and returns the retention and visibility settings. `delivers` says whether the file
+/// configures a worker.
+pub(super) fn policy(config: &Config, delivers: bool, problems: &mut Problems) -> QueuePolicy {
+    let embedded = &config.queue.embedded;
+    let at = |key| KeyPath::new(&["queue", "embedded", key]);
+    let least = Duration::from_mins(1);
+    for (key, kept) in [
+        ("retention", embedded.retention.0),
+        ("dead_letter_retention", embedded.dead_letter_retention.0),
+    ] {
+        if !(least..=SQS_MOST).contains(&kept) {
+            let what = format!("{} is not between 1 minute and 14 days", shown(kept));
+            problems.add_new(Problem::error(at(key), what));
+        }
+    }
+    if embedded.max_receives == Some(0) {
+        let what = "the value is zero, so no message could ever be received";
+        problems.add_new(Problem::error(at("max_receives"), what));
+    }
+    let visibility = embedded.visibility.0;
+    if visibility.is_zero() || visibility > MOST_HIDDEN {
+        let what = format!("{} is not between 1 second and 12 hours", shown(visibility));
+        problems.add_new(Problem::error(at("visibility"), what));
+    }
+    QueuePolicy {
+        retention: embedded.retention.0,
+        dead_retention: embedded.dead_letter_retention.0,
+        max_receives: embedded.max_receives.unwrap_or(match delivers {
+            true => WORKER_RECEIVES,
+            false => QueuePolicy::default().max_receives,
+        }),
+        visibility,
+        is_consumed: delivers || config.queue.listen.is_some(),
+        // An embedded store that is now used with another kind of queue may still contain old messages.
+        limits_from: match config.queue.kind.is_embedded() {
+            true => embedded.limits_from,
+            false => LimitsFrom::FirstConsumer,
+        },
+    }
+}
+
+impl LoadedConfig {
+    /// Loads the consumers' access keys. Reports a problem for each that cannot be loaded.
+    pub fn consumers(&self, environment: &impl Environment) -> (AccessKeys, Problems) {
+        let mut problems = self.problems.none();
+        let mut keys = AccessKeys::new();
+        let Some(settings) = &self.settings.consumers else {
+            return (keys, problems);
+        };
+        for (id, place) in &settings.access_keys {
+            let path = at("access_keys").then(id);
+            let secret = place.read(environment).and_then(|value| {
+                let value = value.verbatim();
+                if let Some(oddity) = value.oddity() {
+                    let what = format!("{place} looks wrong: {oddity}");
+                    problems.add(Problem::warning(path.clone(), what));
+                }
+                let secret = str::from_utf8(value.expose())
+                    .ok()
+                    .map(AccessSecret::new)
+                    .transpose();
+                secret.map_err(|error| format!("{place}: {error}"))
+            });
+            match secret {
+                Ok(Some(secret)) => drop(keys.insert(id.clone(), secret)),
+                Ok(None) => {
+                    let what = format!(
+                        "{place} is not UTF-8 text, so no SDK can sign with it: this key is ignored"
+                    );
+                    problems.add(Problem::warning(path, what).hint("save the secret as UTF-8"));
+                }
+                Err(what) => {
+                    let problem = Problem::error(path, what);
+                    problems.add(match place {
+                        SecretRef::File(file) if !file.exists() => {
+                            problem.hint(format!("`hookgate queue keys new {id}` creates the file"))
+                        }
+                        _ => problem,
+                    });
+                }
+            }
+        }
+        (keys, self.located(problems))
+    }
+}

@@ -1,0 +1,280 @@
+//! Generates `docs/reference/configuration.md`, and tests that the stored page is current.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use hookgate_config::reference::{self, Key, Section};
+
+const SOURCE: &str = concat!(
+    include_str!("file.rs"),
+    include_str!("store.rs"),
+    include_str!("queue.rs"),
+    include_str!("aws.rs"),
+    include_str!("limits.rs"),
+    include_str!("api.rs"),
+    include_str!("sso.rs"),
+    include_str!("tls_sections.rs")
+);
+
+const WORKER_SOURCE: &str = concat!(
+    include_str!("../../../consumer/src/config/file.rs"),
+    include_str!("../../../consumer/src/config/file/credentials.rs"),
+    include_str!("../../../consumer/src/config/file/destination.rs"),
+    include_str!("../../../consumer/src/config/file/history.rs"),
+    include_str!("../../../consumer/src/config/file/kafka.rs"),
+    include_str!("../../../consumer/src/config/file/reshape.rs"),
+    include_str!("../../../consumer/src/config/file/payloads.rs")
+);
+
+/// The worker's tables in `hookgate.toml`, each with the name of its struct in [`WORKER_SOURCE`].
+const WORKER_TABLES: [(&str, &str); 16] = [
+    ("[destinations.NAME]", "Destination"),
+    ("[destinations.NAME.basic_auth]", "BasicAuth"),
+    ("[destinations.NAME.oauth2]", "OAuth2"),
+    ("[destinations.NAME.merge]", "Merge"),
+    ("[destinations.NAME.kafka]", "KafkaTable"),
+    ("[destinations.NAME.refetch]", "RefetchTable"),
+    ("[destinations.NAME.template]", "TemplateTable"),
+    ("[[routes]]", "Route"),
+    ("[tenants.TENANT]", "Tenant"),
+    ("[worker]", "WorkerTable"),
+    ("[retry]", "Retry"),
+    ("[databases.NAME]", "Database"),
+    ("[horizon]", "Horizon"),
+    ("[parking]", "Parking"),
+    ("[history]", "History"),
+    ("[payloads]", "Payloads"),
+];
+
+/// The tables that `hookgate.toml` lacks, or has with other keys.
+const WORKER_FILE_TABLES: [(&str, &str); 6] = [
+    ("[queue]", "Queue"),
+    ("[queue.separate.NAME]", "SeparateQueue"),
+    ("[outbox]", "Outbox"),
+    ("[admin]", "Admin"),
+    ("[aws]", "Aws"),
+    ("[reload]", "Reload"),
+];
+
+const INTRO: &str = "\
+# Configuration
+
+<!-- Generated from the comments in crates/settings/src and consumer/src/config. After changing them, run:
+     UPDATE=1 make test FILTER=config::reference -->
+
+Hookgate is configured with one TOML file, `hookgate.toml`. Unknown keys are errors. Durations and sizes are strings with a unit, such as
+`\"300s\"`, `\"5m\"`, `\"15days\"`, `\"512KiB\"` or `\"1MiB\"`. A bare number is an error. In a duration, `m` means minutes and `M` months;
+in a rate, both mean minutes. `check` warns of `M`, and of a retention under an hour. Relative paths are resolved against the
+file's directory. `hookgate check` reports all problems in one run.
+
+If a file is inconvenient, as in a container, `--config env:NAME` reads the same text from the environment variable `NAME`, and
+`--config s3://BUCKET/KEY` reads it from S3. In both cases, relative paths are resolved against the working directory.
+
+Secrets are never written inline. Use a secret reference: `\"env:NAME\"`, `\"file:PATH\"`, `\"secretsmanager:NAME\"` or `\"ssm:NAME\"`. See
+[Configuration and secrets from AWS](../operations/aws.md#configuration-and-secrets-from-aws).
+
+```toml
+[tenants.acme.sources.github]
+plugin = \"github\"
+secrets.secret = [\"env:GITHUB_WEBHOOK_SECRET\"]
+```
+";
+
+const WORKER_FILE_INTRO: &str = "
+## Keys of `worker.toml` only
+
+[The separate worker program](../operations/upgrading.md#the-separate-worker-program) reads `worker.toml`, or the file or `env:NAME`
+given with `--config`. That file has the sections below, and those from `[destinations.NAME]` to `[payloads]` above, except `[worker]`.
+This is a complete example:
+
+```toml
+[queue]
+url = \"https://sqs.eu-west-1.amazonaws.com/123456789012/hookgate.fifo\"
+
+[destinations.billing]
+url = \"https://billing.example.com/events\"
+
+[[routes]]
+source = \"stripe\"
+to = [\"billing\"]
+```
+";
+
+/// The types that are written as strings.
+const ENUMS: [&str; 13] = [
+    "ForwardedHeader",
+    "StoreKind",
+    "QueueKind",
+    "Ordering",
+    "NoEventId",
+    "SameIdPolicy",
+    "RepeatPolicy",
+    "InFlightPolicy",
+    "ClaimOutage",
+    "OverloadPolicy",
+    "Redelivery",
+    "SignedBody",
+    "LimitsFrom",
+];
+
+/// Appends the section that the struct `name` represents, and then its subsections.
+fn section(page: &mut String, all: &BTreeMap<String, Section>, path: &str, name: &str) {
+    let this = &all[name];
+    let subsection = |key: &Key| {
+        let values = key.rust_type.strip_prefix("BTreeMap<String, ");
+        let values = values.map(|values| values.trim_start_matches("Box<").trim_end_matches('>'));
+        let placeholder = values.map_or(String::new(), |values| {
+            format!(".{}", values.to_uppercase())
+        });
+        let name = values.unwrap_or(&key.rust_type);
+        all.contains_key(name)
+            .then(|| (format!("{}{placeholder}", key.name), name.to_owned()))
+    };
+    let keys: Vec<_> = this
+        .keys
+        .iter()
+        // The worker's tables are written by `worker_part`.
+        .filter(|key| subsection(key).is_none() && !key.rust_type.contains("tables::"))
+        .collect();
+    if !keys.is_empty() {
+        reference::write_section(
+            page,
+            &format!("[{path}]"),
+            &this.documentation,
+            keys,
+            &ENUMS,
+        );
+    }
+    for (key, name) in this.keys.iter().filter_map(subsection) {
+        let dot = if path.is_empty() { "" } else { "." };
+        section(page, all, &format!("{path}{dot}{key}"), &name);
+    }
+}
+
+/// Returns the sections of the given tables of the worker.
+fn worker_part(headings: &[(&str, &str)]) -> String {
+    // These tables are listed as keys and also have separate sections.
+    let tables = [
+        "Option<Merge>",
+        "Option<Box<KafkaTable>>",
+        "Option<Box<RefetchTable>>",
+        "Option<Box<TemplateTable>>",
+        "TransformOptions",
+        "Option<BasicAuth>",
+        "Option<OAuth2>",
+        "BTreeMap<String, Destination>",
+        "BTreeMap<String, SeparateQueue>",
+    ];
+    let lists = WORKER_SOURCE
+        .replace("Vec<StatusEntry>", "Vec<toml::Value>")
+        .replace("Vec<Route>", "Vec<toml::Value>");
+    let source = tables
+        .iter()
+        .fold(lists, |source, name| source.replace(name, "toml::Table"));
+    let all = reference::sections(&source);
+    let mut part = String::new();
+    for &(heading, name) in headings {
+        reference::write_section(
+            &mut part,
+            heading,
+            &all[name].documentation,
+            &all[name].keys,
+            &["Unmatched", "RequestMode", "ClientAuthentication"],
+        );
+    }
+    part
+}
+
+/// Returns links to the sections of `part`, without their subsections.
+fn index(part: &str) -> String {
+    let mut links = Vec::new();
+    let mut parent: Option<String> = None;
+    for heading in part.lines().filter_map(|line| line.strip_prefix("## ")) {
+        let path = heading.trim_matches(['`', '[', ']']);
+        if parent
+            .as_ref()
+            .is_none_or(|prefix| !path.starts_with(prefix))
+        {
+            let anchor = path.replace('.', "").to_lowercase();
+            links.push(format!("[{heading}](#{anchor})"));
+            parent = Some(format!("{path}."));
+        }
+    }
+    links.join(", ")
+}
+
+#[test]
+fn the_stored_reference_is_current() {
+    let mut receiving = String::new();
+    section(&mut receiving, &reference::sections(SOURCE), "", "Config");
+    let delivering = worker_part(&WORKER_TABLES);
+    let worker_file = worker_part(&WORKER_FILE_TABLES).replace("\n## ", "\n### ");
+    let page = format!(
+        "{INTRO}\n\
+         - Receiving and queueing: {}\n\
+         - Delivering and storing: {}\n\
+         - [Keys of `worker.toml` only](#keys-of-workertoml-only)\n\
+         {receiving}{delivering}{WORKER_FILE_INTRO}{worker_file}",
+        index(&receiving),
+        index(&delivering),
+    );
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/configuration.md");
+    reference::assert_current(&path, &page);
+}
+
+#[test]
+fn every_table_of_the_worker_is_in_the_reference() {
+    let mut unlisted = reference::sections(WORKER_SOURCE);
+    for (_, name) in WORKER_TABLES.into_iter().chain(WORKER_FILE_TABLES) {
+        unlisted.remove(name);
+    }
+    let not_tables = ["ApiUse", "DeclaredDestination<'a>", "File"];
+    assert_eq!(unlisted.into_keys().collect::<Vec<_>>(), not_tables);
+}
+
+#[test]
+fn every_key_is_in_the_reference_and_documented() {
+    let all = reference::sections(SOURCE);
+    let keys = || all.values().flat_map(|section| &section.keys);
+    for key in keys() {
+        assert!(
+            key.documentation.ends_with('.'),
+            "{} is not documented",
+            key.name
+        );
+    }
+    for text in [
+        "x = 1",
+        "[server]\nx = 1",
+        "[plugins]\nx = 1",
+        "[store]\nx = 1",
+        "[store.redis]\nx = 1",
+        "[queue]\nx = 1",
+        "[queue.sqs]\nx = 1",
+        "[queue.pressure]\nx = 1",
+        "[aws]\nx = 1",
+        "[limits]\nx = 1",
+        "[api]\nx = 1",
+        "[api.sso]\nx = 1",
+        "[queue.sqs.separate.a]\nx = 1",
+        "[tenants.a.sources.s]\nx = 1",
+    ] {
+        let error = toml::from_str::<super::Config>(text)
+            .err()
+            .unwrap()
+            .to_string();
+        let expected = reference::expected_keys(&error);
+        assert!(!expected.is_empty(), "{error}");
+        for name in expected {
+            assert!(
+                keys().any(|key| key.name == name),
+                "{name} is missing from the reference"
+            );
+        }
+    }
+}
+
+#[test]
+fn the_introductions_example_is_a_configuration() {
+    toml::from_str::<super::Config>(reference::first_example(INTRO).unwrap()).unwrap();
+}

@@ -1,0 +1,82 @@
+//! Detects a `server.max_body` that admits bodies too large for a queue message.
+
+use hookgate_backend::delivery::MAX_MESSAGE;
+use hookgate_listeners::ConnectionLimits;
+
+use super::Config;
+use super::problem::{KeyPath, Problem};
+
+/// Upper bound on the size of a message's attributes, in bytes. The `hookgate` attribute has at most 8 KiB, and all
+/// other attributes together are smaller.
+const ATTRIBUTES: usize = 12 << 10;
+
+/// Compares the maximum body size with the maximum message size. The check is skipped if the body limit has its default
+/// value and the message limit was not lowered.
+pub(super) fn contradiction(config: &Config) -> Option<Problem> {
+    let (body, message) = (config.server.max_body(), config.queue.max_message.0);
+    let is_chosen = body != ConnectionLimits::default().max_body || message < MAX_MESSAGE;
+    if !is_chosen || config.payloads.is_some() || body == 0 || message == 0 {
+        return None;
+    }
+    let text = message.saturating_sub(ATTRIBUTES);
+    // Binary bodies are base64-encoded, which uses four characters for every three bytes.
+    let binary = text / 4 * 3;
+    let at = || KeyPath::new(&["server", "max_body"]);
+    let room = format!(
+        "attributes use up to {ATTRIBUTES} bytes of `queue.max_message` ({message} bytes), which leaves {text} \
+         bytes for a text body and {binary} for a binary body, which is sent in base64"
+    );
+    if body > text {
+        let what =
+            format!("{body} bytes is more than a message can hold: {room}; larger bodies get 413");
+        let hint =
+            "lower this limit, or raise `queue.max_message` if the queue accepts larger messages";
+        return Some(match config.server.max_body {
+            Some(_) => Problem::warning(at(), what).hint(hint),
+            // Without an explicit `max_body`, the operator presumably accepts the queue's limit.
+            None => Problem::note(at(), what),
+        });
+    }
+    (body > binary).then(|| {
+        let what = format!("binary bodies may get 413 even below {body} bytes: {room}");
+        Problem::note(at(), what)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::problem::Severity;
+    use crate::units::Size;
+
+    fn of(body: usize, message: usize) -> Option<Problem> {
+        let mut config = Config::default();
+        config.server.max_body = Some(Size(body));
+        config.queue.max_message = Size(message);
+        contradiction(&config)
+    }
+
+    #[test]
+    fn a_body_that_no_message_holds_is_named_with_the_numbers() {
+        assert_eq!(of(1 << 20, 1 << 20), None, "the defaults");
+        let smaller_queue = of(1 << 20, 256 << 10).unwrap();
+        assert_eq!(smaller_queue.severity, Severity::Warning);
+        let mut left_out = Config::default();
+        left_out.queue.max_message = Size(256 << 10);
+        let left_out = contradiction(&left_out).unwrap();
+        assert_eq!(
+            (left_out.severity, left_out.what),
+            (Severity::Note, smaller_queue.what)
+        );
+        assert_eq!(of(700_000, 1 << 20), None, "any body fits");
+        let problem = of(2 << 20, 256 << 10).unwrap();
+        assert_eq!(problem.severity, Severity::Warning);
+        let numbers = ["2097152", "262144", "12288", "249856", "187392"];
+        for number in numbers {
+            assert!(problem.what.contains(number), "{number}: {}", problem.what);
+        }
+        let problem = of(1_000_000, 1 << 20).unwrap();
+        assert_eq!(problem.severity, Severity::Note);
+        assert!(problem.what.contains("777216"), "{}", problem.what);
+    }
+}

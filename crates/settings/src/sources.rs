@@ -1,0 +1,478 @@
+//! Builds the snapshot of all sources from the settings, plugins and secrets. This is the second stage of validation.
+//!
+//! A source with an error is included in the snapshot as unavailable, with the reason, and does not affect other
+//! sources. Callers that only validate use the returned problems.
+
+mod handshakes;
+mod options;
+mod payloads;
+mod plugins;
+mod previous;
+mod secrets;
+mod signatures;
+mod trials;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+
+use hookgate_ingest::tenants::{
+    ReadySource, RejectionRate, SenderRules, Source, SourcePolicy, TenantQuota, Tenants,
+    UnavailableSource,
+};
+use hookgate_plugin_host::keys::{HostPattern, KeyCache, RemoteKeys};
+use hookgate_plugin_host::manifest::{Evidence, OptionSpec, SecretKind, SecretSpec};
+use hookgate_plugin_host::{Manifest, Plugin, SourceSetup};
+use hookgate_telemetry::Telemetry;
+pub use plugins::PluginCatalog;
+pub use previous::PreviousSources;
+use secrets::SourceSecrets;
+use trials::PassedTrials;
+
+use super::LoadedConfig;
+use super::policy::{self, ProviderFacts};
+use super::problem::{KeyPath, Problem, Problems, Severity, nearest};
+use super::secret::Environment;
+use super::settings::{Settings, SourceSettings};
+
+impl LoadedConfig {
+    /// Builds the snapshot of all sources and returns it with their problems. A source with an error is marked
+    /// unavailable.
+    pub fn tenants(
+        &self,
+        plugins: &impl PluginCatalog,
+        environment: &impl Environment,
+        telemetry: &Telemetry,
+        keys: Option<&Arc<KeyCache>>,
+    ) -> (Tenants, Problems) {
+        let context = SourceContext { keys, telemetry };
+        self.tenants_after(&PreviousSources::default(), plugins, environment, &context)
+    }
+
+    /// Like [`Self::tenants`], but keeps the previous sources that have not changed.
+    pub fn tenants_after(
+        &self,
+        previous: &PreviousSources<'_>,
+        plugins: &impl PluginCatalog,
+        environment: &impl Environment,
+        context: &SourceContext<'_>,
+    ) -> (Tenants, Problems) {
+        let (mut sources, mut changed) = (Vec::new(), Vec::new());
+        for settings in self.settings.sources.iter() {
+            match previous.unchanged(settings, plugins, environment) {
+                Some(source) => sources.push(source),
+                None => changed.push(settings),
+            }
+        }
+        let (built, problems) =
+            self.build_sources(changed.iter().copied(), plugins, environment, context);
+        for (mut source, settings) in built.into_iter().zip(changed) {
+            source.quota = previous.quota(settings).unwrap_or(source.quota);
+            sources.push(Arc::new(source));
+        }
+        (sources.into_iter().collect(), self.located(problems))
+    }
+
+    /// Builds these sources, which need not be in the file.
+    pub fn build_sources<'a>(
+        &self,
+        sources: impl IntoIterator<Item = &'a SourceSettings>,
+        plugins: &impl PluginCatalog,
+        environment: &impl Environment,
+        about: &SourceContext<'_>,
+    ) -> (Vec<Source>, Problems) {
+        let mut problems = self.problems.none();
+        let mut quotas = BTreeMap::new();
+        let mut trials = PassedTrials::default();
+        let mut build = |settings: &SourceSettings| {
+            let (state, policy, found) = prepare(
+                settings,
+                &self.settings,
+                plugins,
+                environment,
+                about,
+                &mut trials,
+            );
+            problems.add_all(found);
+            let metrics = about.telemetry.source(&settings.tenant, &settings.name);
+            let (tenant, name) = (settings.tenant.clone(), settings.name.clone());
+            let quota = quotas.entry(tenant.to_string());
+            let quota = quota.or_insert_with(|| Arc::new(TenantQuota::new(settings.limits)));
+            Source {
+                quota: Arc::clone(quota),
+                tenant,
+                name,
+                state,
+                policy,
+                metrics,
+                tenant_version: None,
+            }
+        };
+        let sources = sources.into_iter().map(&mut build).collect();
+        (sources, problems)
+    }
+}
+
+/// Services that all sources share.
+pub struct SourceContext<'a> {
+    /// The cache of keys that are fetched from URLs.
+    pub keys: Option<&'a Arc<KeyCache>>,
+    /// The metrics to which the sources are added.
+    pub telemetry: &'a Telemetry,
+}
+
+type PreparedSource = (
+    Result<ReadySource, UnavailableSource>,
+    SourcePolicy,
+    Vec<Problem>,
+);
+
+fn prepare(
+    source: &SourceSettings,
+    settings: &Settings,
+    plugins: &impl PluginCatalog,
+    environment: &impl Environment,
+    about: &SourceContext<'_>,
+    trials: &mut PassedTrials,
+) -> PreparedSource {
+    let path = source.path();
+    let Some(plugin) = plugins.plugin(&source.plugin) else {
+        let mut problems = vec![plugins.lacks(&source.plugin, path.then("plugin"))];
+        problems.extend(secrets::unreadable(source, environment, &path));
+        let policy = policy::policy(source, &ProviderFacts::default(), &settings.timing);
+        return (Err(unavailable(&problems)), policy, problems);
+    };
+    let manifest = plugin.manifest();
+    let provider = ProviderFacts::of(manifest);
+    let mut policy = policy::policy(source, &provider, &settings.timing);
+    let mut problems = check_manifest(source, manifest, &policy, &path);
+    problems.extend(payloads::apply(&mut policy, source, manifest, settings));
+    let secrets = secrets::read(source, manifest, environment, &path, &mut problems);
+    problems.extend(policy::check(source, &policy, &provider, &settings.timing));
+    let senders = source
+        .senders
+        .rules(&path, settings.is_tls, environment)
+        .map_err(|problem| problems.push(problem))
+        .unwrap_or_default();
+    let errors: Vec<_> = problems
+        .iter()
+        .filter(|p| p.severity == Severity::Error)
+        .collect();
+    if !errors.is_empty() {
+        return (Err(unavailable(errors)), policy, problems);
+    }
+    let mut options = with_defaults(manifest, source);
+    options.extend(key_names(source, manifest, &options, environment));
+    let digest = secrets.digest;
+    let mut ready = ready(
+        source,
+        Arc::clone(&plugin),
+        secrets,
+        senders,
+        options,
+        about,
+    );
+    let found = options::try_out(source, &ready, &path, trials)
+        .map(|found| options::merged(found, &mut problems));
+    // Each reload repeats warnings, and reads certificate authorities again.
+    let can_be_kept = problems.is_empty() && found.is_none() && ready.senders.certificate.is_none();
+    ready.secrets_digest = can_be_kept.then_some(digest);
+    let state = match &found {
+        Some(error) if error.severity == Severity::Error => Err(unavailable([error])),
+        _ => Ok(ready),
+    };
+    problems.extend(found);
+    (state, policy, problems)
+}
+
+fn unavailable<'a>(errors: impl IntoIterator<Item = &'a Problem>) -> UnavailableSource {
+    let reason = |error: &Problem| match &error.hint {
+        Some(hint) if hint.starts_with("did you mean") => {
+            format!("{error} ({})", hint.lines().next().unwrap_or_default())
+        }
+        _ => error.to_string(),
+    };
+    let reasons: Vec<_> = errors.into_iter().map(reason).collect();
+    UnavailableSource {
+        reason: reasons.join("; "),
+    }
+}
+
+fn ready(
+    source: &SourceSettings,
+    plugin: Arc<dyn Plugin>,
+    secrets: SourceSecrets,
+    senders: SenderRules,
+    options: BTreeMap<String, String>,
+    about: &SourceContext<'_>,
+) -> ReadySource {
+    let signature_headers = plugin.manifest().signature_headers(&options);
+    let kept_signatures = source
+        .keep_signature
+        .then(|| signatures::kept(plugin.manifest(), &options));
+    let identity = policy::identity(plugin.manifest(), &options, source);
+    let unguarded = unguarded(source, &options, plugin.manifest());
+    let unguarded = unguarded.map(|(option, without)| (option.name.clone(), without.to_owned()));
+    let unguarded = unguarded.collect();
+    let signs = source.sign_challenges && signs_challenges(plugin.manifest(), &options);
+    let challenge = plugin.manifest().challenge.clone().filter(|_| signs);
+    let approved = source.key_hosts.clone();
+    let certificates = plugin.manifest().certificates.clone();
+    let named = plugin.manifest().key_hosts.iter();
+    let named = named.filter_map(|host| HostPattern::new(host)).collect();
+    let remote = about.keys.filter(|_| !approved.is_empty());
+    let label = format!("/{}/{}", source.tenant, source.name);
+    let remote =
+        remote.map(|keys| RemoteKeys::new(Arc::clone(keys), &label, approved, named, certificates));
+    let setup = SourceSetup {
+        label,
+        keys: secrets.keys,
+        odd_secrets: secrets.oddities,
+        options,
+        public_url: source.public_url.clone(),
+        remote,
+        signed_body: source.signed_body.unwrap_or(plugin.manifest().signed_body),
+        challenge,
+        // This limits decompression before authentication, so the provider's default does not raise it.
+        max_body: source.max_body,
+        lines: Some(Box::new(about.telemetry.place())),
+    };
+    ReadySource {
+        plugin,
+        setup: Arc::new(setup),
+        senders,
+        signature_headers,
+        kept_signatures,
+        identity,
+        unguarded,
+        long_until: AtomicU64::default(),
+        rejections: RejectionRate::default(),
+        secrets_digest: None,
+    }
+}
+
+/// Returns the options that the plugin receives: the source's options merged over the manifest's defaults. A preset's
+/// options are among those defaults.
+pub(super) fn with_defaults(
+    manifest: &Manifest,
+    source: &SourceSettings,
+) -> BTreeMap<String, String> {
+    let given = &source.options;
+    let defaults = manifest.options.iter().filter_map(|option| {
+        let default = option.default.clone()?;
+        Some((option.name.clone(), default))
+    });
+    let given = given
+        .iter()
+        .map(|(name, value)| (name.clone(), value.clone()));
+    defaults.chain(given).collect()
+}
+
+/// Computes the options that the manifest declares with `names_of`, unless they are already set. Each lists the key
+/// names found in the values of one secret.
+fn key_names(
+    source: &SourceSettings,
+    manifest: &Manifest,
+    given: &BTreeMap<String, String>,
+    environment: &impl Environment,
+) -> BTreeMap<String, String> {
+    let names = |secret: &str| {
+        let form = manifest
+            .secret(secret)
+            .map(|spec| spec.form)
+            .unwrap_or_default();
+        let form = source.key_forms.get(secret).copied().unwrap_or(form);
+        let values = source.secrets.get(secret).into_iter().flatten();
+        let values = values.filter_map(|at| at.read(environment).ok());
+        let names = values.filter_map(|value| form.name_of(value.expose()).map(str::to_owned));
+        names.collect::<Vec<_>>().join(" ")
+    };
+    let options = manifest.options.iter();
+    let options = options.filter(|option| !given.contains_key(&option.name));
+    let named =
+        options.filter_map(|option| Some((option.name.clone(), names(option.names_of.as_ref()?))));
+    named.filter(|(_, names)| !names.is_empty()).collect()
+}
+
+/// Checks the source against the manifest, and reports missing, unknown and invalid settings.
+fn check_manifest(
+    source: &SourceSettings,
+    manifest: &Manifest,
+    policy: &SourcePolicy,
+    path: &KeyPath,
+) -> Vec<Problem> {
+    let plugin = &manifest.name;
+    let mut problems = Vec::new();
+    if manifest.needs_public_url && source.public_url.is_none() {
+        let what = format!(
+            "this key is required, because the provider of `{plugin}` signs the URL that it calls"
+        );
+        problems.push(
+            Problem::error(path.then("public_url"), what)
+                .hint("write the URL exactly as it is registered with the provider"),
+        );
+    }
+    if manifest.evidence == Some(Evidence::Experimental) {
+        let what = format!("`{plugin}` is experimental: its scheme could not be confirmed");
+        let hint = format!(
+            "test it with a real delivery; `hookgate plugin inspect {plugin}` shows which details are uncertain"
+        );
+        problems.push(Problem::warning(path.then("plugin"), what).hint(hint));
+    }
+    problems.extend(key_hosts(source, manifest, path));
+    let options = with_defaults(manifest, source);
+    let signs = signs_challenges(manifest, &options);
+    if signs && !source.sign_challenges {
+        let what = format!(
+            "the provider of `{plugin}` verifies the endpoint with a handshake, which will be rejected because the \
+             response must contain a MAC"
+        );
+        let hint = "set `sign_challenges = true` to sign these responses with the source's secret";
+        problems.push(Problem::warning(path.then("sign_challenges"), what).hint(hint));
+    }
+    problems.extend(options::missing_ones(source, manifest, path));
+    problems.extend(options::unknown_ones(source, manifest, path));
+    problems.extend(options::bad_ones(&options, manifest, policy, path));
+    problems.extend(handshakes::check(source, &options, manifest, path));
+    if source.keep_signature {
+        problems.extend(signatures::check(manifest, &options, path));
+    }
+    let has_id = options.get("id").is_some_and(|at| !at.is_empty());
+    if manifest.is_generic() && !has_id && source.repeat.is_none() {
+        let what = "this key is not set and the source has no `options.id`, so equal deliveries count as one event";
+        let hint = "set `repeat` to \"duplicate\" to keep this behaviour, or to \"deliver\" if every delivery is a \
+            separate event (such as a heartbeat); or set `options.id`";
+        problems.push(Problem::warning(path.then("repeat"), what).hint(hint));
+    }
+    problems.extend(
+        unguarded(source, &options, manifest).map(|(option, without)| {
+            let what = format!("this option is missing: without it {without}");
+            Problem::warning(path.then("options").then(&option.name), what)
+                .hint(option.description.as_str())
+        }),
+    );
+    problems.extend(missing_secrets(source, manifest, path));
+    let known = || manifest.secrets.iter().map(|secret| secret.name.as_str());
+    for name in source
+        .secrets
+        .keys()
+        .filter(|name| manifest.secret(name).is_none())
+    {
+        let what = format!("the plugin `{plugin}` has no secret of that name");
+        let problem = Problem::error(path.then("secrets").then(name), what);
+        problems.push(problem.hint(nearest(name, "its secrets", known())));
+    }
+    problems
+}
+
+/// Returns whether the response to a handshake contains a MAC. If the plugin has an `answer` option, this depends on
+/// whether the option contains `{mac}`.
+fn signs_challenges(manifest: &Manifest, options: &BTreeMap<String, String>) -> bool {
+    let says_how = manifest.options.iter().any(|known| known.name == "answer");
+    let answer = options
+        .get("answer")
+        .map(String::as_str)
+        .unwrap_or_default();
+    manifest.challenge.is_some() && (!says_how || answer.contains("{mac}"))
+}
+
+/// Returns the unset options that would prevent forged events, such as events from another customer of the same
+/// provider. Each is paired with a description of the risk.
+pub(super) fn unguarded<'a>(
+    source: &'a SourceSettings,
+    options: &'a BTreeMap<String, String>,
+    manifest: &'a Manifest,
+) -> impl Iterator<Item = (&'a OptionSpec, &'a str)> {
+    manifest.options.iter().filter_map(|option| {
+        let is_missing = options.get(&option.name).is_none_or(String::is_empty);
+        let mut beside = option.guards_with.iter();
+        let is_missing = is_missing && beside.all(|secret| source.secrets.contains_key(secret));
+        Some((option, option.guards.as_deref().filter(|_| is_missing)?))
+    })
+}
+
+/// Checks `key_hosts`. Reports hosts that the plugin does not list, and an empty list if the plugin needs to fetch
+/// keys.
+fn key_hosts(source: &SourceSettings, manifest: &Manifest, path: &KeyPath) -> Vec<Problem> {
+    let (plugin, path) = (&manifest.name, path.then("key_hosts"));
+    let known: Vec<_> = manifest
+        .key_hosts
+        .iter()
+        .filter_map(|host| HostPattern::new(host))
+        .collect();
+    let all = manifest.key_hosts.join("\", \"");
+    let is_token = |name: &String| {
+        manifest
+            .secret(name)
+            .is_some_and(|it| it.kind == SecretKind::Token)
+    };
+    if source.key_hosts.is_empty() && !known.is_empty() && source.secrets.keys().all(is_token) {
+        let what = format!(
+            "this key is missing, but the plugin `{plugin}` must fetch keys to verify signatures"
+        );
+        let hint =
+            format!("write it as key_hosts = [\"{all}\"], or list only the hosts that you use");
+        // This is only a warning if a token is configured, because a plugin may accept a token instead of a signature.
+        let problem = match source.secrets.entries().is_empty() {
+            true => Problem::error(path, what),
+            false => Problem::warning(path, what),
+        };
+        return vec![problem.hint(&hint)];
+    }
+    let is_named = |host: &&HostPattern| !known.iter().any(|known| known.covers(host));
+    let foreign = source.key_hosts.iter().filter(is_named);
+    let problem = |host: &HostPattern| {
+        let what = format!("the plugin `{plugin}` does not fetch keys from {host}");
+        let hint = match all.as_str() {
+            "" => "the plugin does not fetch any keys".into(),
+            all => format!("the plugin fetches keys from \"{all}\""),
+        };
+        Problem::error(path.clone(), what).hint(&hint)
+    };
+    foreign.map(problem).collect()
+}
+
+fn missing_secrets(
+    source: &SourceSettings,
+    manifest: &Manifest,
+    path: &KeyPath,
+) -> impl Iterator<Item = Problem> {
+    let missing_ones = manifest
+        .secrets
+        .iter()
+        .filter(|secret| secret.required && !source.secrets.contains_key(&secret.name));
+    let missing_ones = missing_ones.map(|secret| {
+        let path = path.then("secrets").then(&secret.name);
+        let example = format!("secrets.{} = [\"env:NAME\"]", secret.name);
+        missing(path, &manifest.name, &secret.description, &example)
+    });
+    missing_ones.chain(no_secret(source, manifest, path))
+}
+
+/// Checks that at least one secret is configured if all of the plugin's secrets are optional. No secret is needed if
+/// the plugin fetches keys, or if the source sets an option that replaces secrets.
+fn no_secret(source: &SourceSettings, manifest: &Manifest, path: &KeyPath) -> Option<Problem> {
+    let specs = &manifest.secrets;
+    let is_served = |spec: &SecretSpec| spec.required || source.secrets.contains_key(&spec.name);
+    let fetches_keys = !manifest.key_hosts.is_empty();
+    let given = |option: &OptionSpec| source.options.contains_key(&option.name);
+    let mut replacing = manifest.options.iter().filter(|o| o.replaces_secrets);
+    if replacing.any(given) || fetches_keys || specs.is_empty() || specs.iter().any(is_served) {
+        return None;
+    }
+    let names: Vec<_> = specs.iter().map(|spec| spec.name.as_str()).collect();
+    let names = names.join("`, `");
+    let what = format!(
+        "the plugin `{}` needs at least one of `{names}`",
+        manifest.name
+    );
+    let hint = format!("write it as secrets.{} = [\"env:NAME\"]", specs[0].name);
+    Some(Problem::error(path.then("secrets"), what).hint(hint))
+}
+
+/// Creates the error for a required secret or option that the source does not set.
+fn missing(path: KeyPath, plugin: &str, description: &str, example: &str) -> Problem {
+    let what = format!("this key is required by the plugin `{plugin}`");
+    let hint = format!("{description}\nwrite it as {example}");
+    Problem::error(path, what).hint(hint.trim_start())
+}

@@ -1,0 +1,177 @@
+//! Validates a source's plugin options: each against its grammar, and all together by running a sample delivery.
+//!
+//! A problem is an error only if it would make every delivery fail. Other problems are warnings, because the source may
+//! still work.
+
+use std::collections::BTreeMap;
+
+use hookgate_ingest::tenants::{NoEventId, ReadySource, RepeatPolicy, SourcePolicy};
+use hookgate_plugin_host::grammar::Grammar;
+use hookgate_plugin_host::{Manifest, TrialResult};
+
+use super::missing;
+use super::trials::PassedTrials;
+use crate::problem::{KeyPath, Problem, Severity, nearest};
+use crate::settings::SourceSettings;
+
+/// Reports required options that the source does not set.
+pub(super) fn missing_ones(
+    source: &SourceSettings,
+    manifest: &Manifest,
+    path: &KeyPath,
+) -> impl Iterator<Item = Problem> {
+    let absent = manifest.options.iter().filter(|option| {
+        option.required && option.default.is_none() && !source.options.contains_key(&option.name)
+    });
+    absent.map(|option| {
+        let path = path.then("options").then(&option.name);
+        let example = format!("options.{} = \"…\"", option.name);
+        missing(path, &manifest.name, &option.description, &example)
+    })
+}
+
+/// Reports options that the manifest does not declare.
+pub(super) fn unknown_ones(
+    source: &SourceSettings,
+    manifest: &Manifest,
+    path: &KeyPath,
+) -> impl Iterator<Item = Problem> {
+    let known = || manifest.options.iter().map(|option| option.name.as_str());
+    let unknown = source
+        .options
+        .keys()
+        .filter(move |name| !known().any(|k| k == *name));
+    unknown.map(move |name| {
+        let what = format!("the plugin `{}` has no option of that name", manifest.name);
+        let problem = Problem::warning(path.then("options").then(name), what);
+        problem.hint(if name == "ordering_key" {
+            "set `ordering_key` on the source itself, not among its options".to_owned()
+        } else if manifest.options.is_empty() {
+            "remove the option, because the plugin declares none".to_owned()
+        } else {
+            nearest(name, "its options", known())
+        })
+    })
+}
+
+/// Reports option values that do not match their grammar.
+pub(super) fn bad_ones(
+    options: &BTreeMap<String, String>,
+    manifest: &Manifest,
+    policy: &SourcePolicy,
+    path: &KeyPath,
+) -> Vec<Problem> {
+    let needs_id = (policy.no_event_id == NoEventId::Reject
+        && policy.repeat != RepeatPolicy::Deliver)
+        || options
+            .get("signed")
+            .is_some_and(|signed| signed.contains("{id}"));
+    let bad = manifest.options.iter().filter_map(|option| {
+        let value = options.get(&option.name)?;
+        let path = path.then("options").then(&option.name);
+        let is_list = matches!(option.grammar, Grammar::List { .. });
+        if option.required && (value.is_empty() || is_list && value.trim().is_empty()) {
+            let what = format!(
+                "this option is empty, but the plugin `{}` requires a value",
+                manifest.name
+            );
+            return Some(Problem::error(path, what).hint(option.description.as_str()));
+        }
+        let wrong = option.grammar.check(value).err()?;
+        let hint = match &wrong.near {
+            Some((given, called, known)) => {
+                nearest(given, called, known.iter().map(String::as_str))
+            }
+            None => option.description.clone(),
+        };
+        let is_needed = option.required || option.essential || (option.name == "id" && needs_id);
+        let problem = match is_needed && !option.grammar.has_sound_alternative(value) {
+            true => Problem::error(path, wrong.to_string()),
+            false => Problem::warning(path, wrong.to_string()),
+        };
+        Some(problem.hint(hint))
+    });
+    bad.collect()
+}
+
+/// Runs a sample delivery through the plugin. This detects inconsistent options, with which genuine deliveries would be
+/// rejected permanently.
+pub(super) fn try_out(
+    source: &SourceSettings,
+    ready: &ReadySource,
+    path: &KeyPath,
+    trials: &mut PassedTrials,
+) -> Option<Problem> {
+    if has_unapproved_key_set(source, ready) {
+        let what = "keys may not be fetched from this URL";
+        let hint = "the URL must be allowed by both the source's `key_hosts` and those of the plugin or preset";
+        return Some(Problem::error(path.then("options").then("jwks"), what).hint(hint));
+    }
+    match trials.run(source, ready) {
+        TrialResult::Fits | TrialResult::Unknown => None,
+        TrialResult::Misconfigured(what) => {
+            Some(misconfigured(&what, ready.plugin.manifest(), path))
+        }
+        TrialResult::Refused(reason) => {
+            let what = format!(
+                "the plugin rejects its own sample, signed with this source's secrets: {reason}"
+            );
+            let hint = "`hookgate send` repeats this test; genuine deliveries may be rejected for the same reason";
+            Some(Problem::warning(path.clone(), what).hint(hint))
+        }
+        TrialResult::Handshake(option) => {
+            let what = "a sample event, signed or unsigned, is mistaken for a handshake: such events get 200 and are lost";
+            let hint = "add a condition to `challenge_if` that only the handshake meets, such as `method=GET`, \
+                `json:/type=ping`, or `body=` for an empty body";
+            Some(Problem::warning(path.then("options").then(option), what).hint(hint))
+        }
+        TrialResult::Failed(fault) => {
+            let what = format!("the plugin's sample would get 500: {fault}");
+            let hint = "genuine deliveries may fail in the same way: check the source's settings and the limits in \
+                `[plugins]`";
+            Some(Problem::warning(path.clone(), what).hint(hint))
+        }
+    }
+}
+
+/// Returns whether the `jwks` option of a JSON Web Token plugin is a URL that the source is not allowed to fetch.
+fn has_unapproved_key_set(source: &SourceSettings, ready: &ReadySource) -> bool {
+    let is_approved = |url: &str| match &ready.setup.remote {
+        Some(remote) => remote.is_approved(url),
+        // Commands that fetch no keys have no `remote`, even if hosts are approved.
+        None => !source.key_hosts.is_empty(),
+    };
+    let given = |name: &str| {
+        ready
+            .setup
+            .options
+            .get(name)
+            .filter(|text| !text.is_empty())
+    };
+    let url = given("algorithms").and(given("jwks"));
+    url.is_some_and(|url| url.starts_with("http") && !is_approved(url))
+}
+
+/// Converts a plugin's configuration error into a problem. The message usually starts with the name of the invalid key.
+fn misconfigured(words: &str, manifest: &Manifest, path: &KeyPath) -> Problem {
+    let (key, what) = words.split_once(' ').unwrap_or((words, "is invalid"));
+    let options = path.then("options");
+    if manifest.options.iter().any(|option| option.name == key) {
+        Problem::error(options.then(key), format!("this option {what}"))
+    } else if key == "public_url" {
+        Problem::error(path.then(key), format!("this key {what}"))
+    } else {
+        Problem::error(options, format!("{key} {what}"))
+    }
+}
+
+/// If `found` is an error and `known` has a warning for the same key, removes the warning so that the mistake is
+/// reported only once. The error inherits the warning's hint if it has none.
+pub(super) fn merged(mut found: Problem, known: &mut Vec<Problem>) -> Problem {
+    let is_same = |known: &Problem| known.severity == Severity::Warning && known.path == found.path;
+    if let (Severity::Error, Some(at)) = (found.severity, known.iter().position(is_same)) {
+        let warning = known.remove(at);
+        found.hint = found.hint.or(warning.hint);
+    }
+    found
+}

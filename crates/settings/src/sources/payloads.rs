@@ -1,0 +1,68 @@
+//! Derives a source's `max_body` and `overload`, whose defaults depend on the payload store and on the provider.
+
+use hookgate_ingest::tenants::{OverloadPolicy, SourcePolicy};
+use hookgate_message::MAX_LARGE_BODY;
+use hookgate_plugin_host::Manifest;
+
+use crate::problem::Problem;
+use crate::settings::{Settings, SourceSettings};
+
+const ADD_STORE: &str = "add a [payloads] section, and restart";
+
+/// Sets both in `policy`, and returns their problems.
+pub(super) fn apply(
+    policy: &mut SourcePolicy,
+    source: &SourceSettings,
+    manifest: &Manifest,
+    settings: &Settings,
+) -> Vec<Problem> {
+    let (has_store, http) = (settings.payloads.is_some(), &settings.http);
+    let (largest, at) = (MAX_LARGE_BODY.min(http.memory_budget / 2), |key| {
+        source.path().then(key)
+    });
+    let documented = manifest
+        .max_body_bytes
+        .map(|bytes| bytes.min(largest))
+        .filter(|bytes| has_store && *bytes > http.max_body);
+    policy.max_body = source.max_body.or(documented);
+    policy.spills = has_store
+        && source
+            .overload
+            .map_or(manifest.never_retries(), |overload| {
+                overload == OverloadPolicy::Spill
+            });
+
+    let size = source.max_body.and_then(|bytes| match bytes {
+        0 => Some(Problem::error(
+            at("max_body"),
+            "the value must be greater than zero",
+        )),
+        _ if bytes > MAX_LARGE_BODY => Some(Problem::error(
+            at("max_body"),
+            "the value must not exceed \"32MiB\"",
+        )),
+        _ if bytes > largest.max(http.max_body) => Some(
+            Problem::error(
+                at("max_body"),
+                format!(
+                    "large bodies may use only half of `server.memory_budget`: {largest} bytes"
+                ),
+            )
+            .hint("raise the budget, or lower this limit"),
+        ),
+        _ if !has_store && bytes > settings.max_message => Some(
+            Problem::warning(
+                at("max_body"),
+                format!(
+                    "bodies above `queue.max_message` ({} bytes) still get 413",
+                    settings.max_message
+                ),
+            )
+            .hint(ADD_STORE),
+        ),
+        _ => None,
+    });
+    let spill = (!has_store && source.overload == Some(OverloadPolicy::Spill))
+        .then(|| Problem::error(at("overload"), "\"spill\" needs a payload store").hint(ADD_STORE));
+    size.into_iter().chain(spill).collect()
+}

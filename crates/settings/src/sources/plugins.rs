@@ -1,0 +1,169 @@
+//! Loads the plugins that the configured sources use, and explains why a plugin is unavailable.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::sync::Arc;
+
+use hookgate_plugin_host::{Plugin, Sandbox};
+use hookgate_providers::registry::{LoadError, Loader, Registry, UnavailableReason};
+use hookgate_providers::shipped;
+
+use crate::LoadedConfig;
+use crate::problem::{KeyPath, Problem, Problems, file_hint, io_reason, nearest};
+
+/// The set of available plugins.
+pub trait PluginCatalog {
+    /// Returns the plugin with this name.
+    fn plugin(&self, name: &str) -> Option<Arc<dyn Plugin>>;
+
+    /// Returns the names of all plugins, sorted.
+    fn names(&self) -> Vec<&str>;
+
+    /// Returns the error for a source whose key at `path` names an unavailable plugin.
+    fn lacks(&self, name: &str, path: KeyPath) -> Problem {
+        no_plugin(name, path).hint(nearest(name, "plugins", self.names()))
+    }
+}
+
+fn no_plugin(name: &str, path: KeyPath) -> Problem {
+    Problem::error(path, format!("there is no plugin `{name}`"))
+}
+
+impl PluginCatalog for Registry {
+    fn plugin(&self, name: &str) -> Option<Arc<dyn Plugin>> {
+        self.get(name)
+            .map(|plugin| Arc::clone(plugin) as Arc<dyn Plugin>)
+    }
+
+    fn names(&self) -> Vec<&str> {
+        let shipped = shipped::all().map(|shipped| -> &str { shipped.name() });
+        let names: BTreeSet<_> = self.names().chain(shipped).collect();
+        names.into_iter().collect()
+    }
+
+    fn lacks(&self, name: &str, path: KeyPath) -> Problem {
+        if shipped::find(name).is_some() {
+            return Problem::error(path, withheld(name, self.withheld(name)));
+        }
+        let mut hint = nearest(name, "plugins", PluginCatalog::names(self));
+        if hint.starts_with("plugins: ") {
+            hint =
+                "`hookgate providers` lists the names; put your own plugins in `plugins.directory`"
+                    .into();
+        }
+        if !self.refused.is_empty() {
+            hint += "\nthe plugin may be in a file that failed to load: see the warnings for `plugins.directory`";
+        }
+        no_plugin(name, path).hint(hint)
+    }
+}
+
+/// Returns one line that explains why a built-in provider is unavailable and how to fix it.
+fn withheld(name: &str, why: Option<UnavailableReason<'_>>) -> String {
+    match why {
+        Some(UnavailableReason::File(refused)) => {
+            let (file, reason) = (refused.path.display(), refused.reason.to_string());
+            let reason = reason.lines().next().unwrap_or_default();
+            format!(
+                "{file} overrides the built-in `{name}`, but failed to load ({reason}): fix or remove the file"
+            )
+        }
+        Some(UnavailableReason::Unusable(LoadError::Preset(misfit))) => format!(
+            "the built-in preset `{name}` is incompatible with the file that overrides its plugin ({misfit}): \
+             update or remove that file"
+        ),
+        Some(UnavailableReason::Unusable(reason)) => {
+            let reason = reason.to_string().replace("\nhint: ", "; ");
+            format!("the built-in `{name}` failed to load: {reason}")
+        }
+        None => format!(
+            "the built-in `{name}` is not used, because `plugins.directory` cannot be read and may contain an \
+             override: fix the directory first"
+        ),
+    }
+}
+
+impl LoadedConfig {
+    /// Loads the plugins in the plugin directory and the built-in plugins that sources use. Reports each file that
+    /// cannot be loaded. If the directory is unreadable, the registry is empty.
+    pub fn plugins(&self, sandbox: &Sandbox) -> (Registry, Problems) {
+        self.plugins_after(sandbox, &Registry::default())
+    }
+
+    /// Like [`Self::plugins`], but reuses the plugins that are already compiled in `before`.
+    pub fn plugins_after(&self, sandbox: &Sandbox, before: &Registry) -> (Registry, Problems) {
+        let (directory, pins) = (&self.settings.plugin_directory, &self.settings.pins);
+        let loader = Loader {
+            sandbox,
+            pins,
+            before,
+        };
+        let sources = self.settings.sources.iter();
+        let wanted = sources.map(|source| source.plugin.as_str());
+        let registry = Registry::load(loader, directory.to_read(), wanted);
+        let mut problems = self.problems.none();
+        problems.add_all(plugin_problems(&directory.path, registry.as_ref()));
+        let registry = registry.unwrap_or_default();
+        problems.add_all(replaced(&registry));
+        self.document.locate(&mut problems);
+        (registry, problems)
+    }
+}
+
+/// Returns a note that lists the files that override built-in providers, because an upgrade does not update those
+/// files.
+fn replaced(registry: &Registry) -> Vec<Problem> {
+    const NAMED: usize = 5;
+    let files = registry
+        .names()
+        .filter_map(|name| registry.instead_of_shipped(name));
+    let mut files = files.map(|file| file.display().to_string());
+    let named: Vec<_> = files.by_ref().take(NAMED).collect();
+    let more = match files.count() {
+        _ if named.is_empty() => return Vec::new(),
+        0 => String::new(),
+        more => format!(", and {more} more"),
+    };
+    let what = format!(
+        "these files override built-in providers: {}{more}",
+        named.join(", ")
+    );
+    vec![Problem::note(KeyPath::new(&["plugins", "directory"]), what)]
+}
+
+fn plugin_problems(directory: &Path, registry: Result<&Registry, &std::io::Error>) -> Vec<Problem> {
+    let path = KeyPath::new(&["plugins", "directory"]);
+    let registry = match registry {
+        Ok(registry) => registry,
+        Err(error) => {
+            let what = format!(
+                "cannot read the directory {}: {}",
+                directory.display(),
+                io_reason(error)
+            );
+            return vec![Problem::error(path, what).hint(file_hint(error))];
+        }
+    };
+    // A rejected file is only a warning here. Each source that uses it reports an error.
+    let refused = registry
+        .refused
+        .iter()
+        .map(|file| Problem::warning(path.clone(), file.to_string()));
+    let manifests = registry
+        .names()
+        .filter_map(|name| registry.get(name))
+        .map(|plugin| plugin.manifest());
+    let newer = manifests
+        .filter(|manifest| !manifest.unknown.is_empty())
+        .map(|manifest| {
+            let keys: Vec<_> = manifest.unknown.keys().map(String::as_str).collect();
+            let (name, keys) = (&manifest.name, keys.join(", "));
+            Problem::warning(
+                path.clone(),
+                format!(
+                    "the manifest of `{name}` has keys that this gateway does not recognize: {keys}"
+                ),
+            )
+        });
+    refused.chain(newer).collect()
+}

@@ -1,0 +1,73 @@
+//! Tests which sources share the trial of their plugin's sample.
+
+use std::sync::{Arc, Mutex};
+
+use hookgate_backend::delivery::Delivery;
+use hookgate_plugin_host::{CallResult, Manifest, Plugin, PluginFault, SourceSetup, TrialResult};
+use hookgate_telemetry::Telemetry;
+
+use super::World;
+use crate::sources::PluginCatalog;
+
+/// A plugin that records the sources that it is tried with, and fails those that have the option `bad`.
+struct TriedPlugin {
+    manifest: Manifest,
+    tried: Mutex<Vec<String>>,
+}
+
+impl Plugin for TriedPlugin {
+    fn manifest(&self) -> &Manifest {
+        &self.manifest
+    }
+
+    fn handle(&self, _: &Arc<Delivery>, _: &Arc<SourceSetup>) -> Result<CallResult, PluginFault> {
+        unreachable!("the test sends no delivery")
+    }
+
+    fn try_out(&self, setup: &Arc<SourceSetup>) -> TrialResult {
+        self.tried.lock().unwrap().push(setup.label.clone());
+        match setup.options.contains_key("bad") {
+            true => TrialResult::Misconfigured("bad is set".into()),
+            false => TrialResult::Fits,
+        }
+    }
+}
+
+impl PluginCatalog for Arc<TriedPlugin> {
+    fn plugin(&self, _: &str) -> Option<Arc<dyn Plugin>> {
+        Some(Arc::clone(self) as Arc<dyn Plugin>)
+    }
+
+    fn names(&self) -> Vec<&str> {
+        vec!["p"]
+    }
+}
+
+#[test]
+fn only_a_passed_trial_is_shared_and_each_reload_repeats_it() {
+    let manifest = r#"{"v": 1, "name": "p", "version": "1.0.0", "secrets": [
+        {"name": "secret", "kind": "mac"}, {"name": "token", "kind": "token", "required": false}]}"#;
+    let plugin = Arc::new(TriedPlugin {
+        manifest: Manifest::parse(manifest).unwrap(),
+        tried: Mutex::default(),
+    });
+    let world = World::of(
+        "[tenants.t.sources]
+         a = { plugin = 'p', secrets.secret = ['env:GOOD'] }
+         b = { plugin = 'p', secrets.secret = ['env:OTHER'] }
+         c = { plugin = 'p', secrets.secret = ['env:GOOD'], options.bad = '1' }
+         d = { plugin = 'p', secrets.secret = ['env:GOOD'], options.bad = '1' }
+         e = { plugin = 'p', secrets.secret = ['env:GOOD'], secrets.token = ['env:GOOD'] }
+         f = { plugin = 'p', secrets.secret = ['env:GOOD'], secrets.token = ['env:OTHER'] }
+         g = { plugin = 'q', secrets.secret = ['env:GOOD'] }
+         h = { plugin = 'p', secrets.secret = ['env:ABSENT'] }",
+    )
+    .variable("OTHER", "another key that is long enough");
+    let loaded = world.load().unwrap();
+    for _ in 0..2 {
+        let (tenants, problems) = loaded.tenants(&plugin, &world, &Telemetry::default(), None);
+        assert_eq!(tenants.unavailable(), 3, "{problems}");
+        let tried = std::mem::take(&mut *plugin.tried.lock().unwrap());
+        assert_eq!(tried, ["/t/a", "/t/c", "/t/d", "/t/e", "/t/f", "/t/g"]);
+    }
+}

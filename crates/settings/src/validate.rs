@@ -1,0 +1,303 @@
+//! Converts the parsed configuration to [`Settings`], and collects every problem that can be found without plugins or
+//! secrets.
+
+mod api;
+mod backends;
+mod public_url;
+mod sources;
+
+use std::collections::HashMap;
+use std::net::SocketAddr;
+use std::path::Path;
+use std::time::Duration;
+
+use data_encoding::HEXLOWER_PERMISSIVE;
+use hookgate_aws::AwsSettings;
+use hookgate_plugin_host::SandboxLimits;
+use hookgate_providers::registry::PinnedDigests;
+
+use super::problem::{KeyPath, Problem, Problems, nearest};
+use super::settings::{
+    FetchSettings, PluginDirectory, Role, Settings, SourceSettings, WorkerQueue, WorkerSettings,
+};
+use super::units::Ttl;
+use super::{Config, limits, listen, senders, sizes, tls, worker};
+
+/// Validates the configuration and returns its settings. The settings must not be used if an error was added to
+/// `problems`.
+pub(super) fn validate(mut config: Config, directory: &Path, problems: &mut Problems) -> Settings {
+    let aws_proxy = super::proxy::read("aws", config.aws.proxy.as_deref(), directory, problems);
+    let worker = WorkerSettings::take(&mut config, directory, aws_proxy.clone());
+    let (config, delivers) = (&config, worker.sections.delivers());
+    positive(config, problems);
+    let queue_region = config
+        .queue
+        .sqs
+        .url
+        .as_deref()
+        .and_then(hookgate_aws::queue_region);
+    let backend = backends::backend(config, delivers, directory, problems);
+    let aws = AwsSettings {
+        proxy: aws_proxy,
+        ..config.aws.unchecked(queue_region, directory)
+    };
+    let server = &config.server;
+    let settings = Settings {
+        role: Role::All,
+        api: api::settings(config, &worker, directory, problems),
+        worker_queue: WorkerQueue::of(&backend.queue, &worker.sections),
+        worker,
+        listen: address(&config.server.listen, "server", problems),
+        admin_listen: address(&config.admin.listen, "admin", problems),
+        admin_hosts: config.admin.hosts.clone(),
+        admin_token: config.admin.token.as_ref().map(|at| at.below(directory)),
+        idle_metrics: config.admin.idle_metrics,
+        is_tls: server.tls_certificate.is_some()
+            || !server.certificates.is_empty()
+            || server.acme.is_some(),
+        certificates: tls::certificates(config, directory, problems),
+        acme: server
+            .acme
+            .as_ref()
+            .map(|acme| acme.settings(&backend, directory, problems)),
+        proxies: senders::proxies(server, problems),
+        http: http_limits(config),
+        drain_delay: config.server.drain_delay.0,
+        plugin_directory: PluginDirectory::of(directory, config.plugins.directory.as_deref()),
+        pins: pins(config, problems),
+        watch: Some(config.plugins.watch.0).filter(|every| !every.is_zero()),
+        plugin: plugin_limits(config, directory),
+        backend,
+        pressure: backends::pressure(config, problems),
+        consumers: listen::consumers(config, directory, problems),
+        fetch: fetch(config, directory, problems),
+        aws_endpoint: config.aws.endpoint.clone(),
+        payloads: config.payloads.as_ref().and_then(|written| {
+            written
+                .location(directory, aws.clone())
+                .map_err(|problem| problems.add_new(problem))
+                .ok()
+        }),
+        secrets_at: aws,
+        secret_refresh: config.aws.secret_refresh(),
+        claim_ttl: fixed(config.store.claim_ttl),
+        timing: backends::timing(config, problems),
+        max_message: config.queue.max_message.0,
+        sources: sources::sources(config, directory, problems).into(),
+    };
+    backends::store_ttl(config, &settings.timing, problems);
+    problems.add_all(sizes::contradiction(config).into_iter().collect());
+    validate_limits(config, &settings, problems);
+    if settings.api.is_none() {
+        unknown_queue_tenants(config, problems);
+    }
+    relations(&settings, problems);
+    api::relations(&settings, problems);
+    worker::validate(&settings, problems);
+    settings
+}
+
+/// Validates the sources and limits in `config`, which has only a tenant of the management API. The defaults come from `settings`.
+pub(super) fn api_tenant(
+    mut config: Config,
+    settings: &Settings,
+    problems: &mut Problems,
+) -> Vec<SourceSettings> {
+    let Some(api) = &settings.api else {
+        return Vec::new();
+    };
+    (config.limits, config.store.claim_ttl) = (
+        api.default_limits.clone(),
+        settings.claim_ttl.map_or(Ttl::Auto, Ttl::Fixed),
+    );
+    validate_limits(&config, settings, problems);
+    sources::sources(&config, &api.base, problems)
+}
+
+fn validate_limits(config: &Config, settings: &Settings, problems: &mut Problems) {
+    // With a payload store, the limit of a source may exceed that of the server.
+    let max_body = settings
+        .payloads
+        .as_ref()
+        .map_or(settings.http.max_body, |_| usize::MAX);
+    let tenants = config
+        .tenants
+        .iter()
+        .map(|(name, tenant)| (name.as_str(), &tenant.limits));
+    limits::validate(&config.limits, tenants, max_body, problems);
+}
+
+fn relations(settings: &Settings, problems: &mut Problems) {
+    let http = &settings.http;
+    if http.memory_budget < http.max_body {
+        let what = format!(
+            "{} bytes is less than `server.max_body` ({} bytes): the largest body would always get 503",
+            http.memory_budget, http.max_body
+        );
+        problems.add_new(Problem::error(
+            KeyPath::new(&["server", "memory_budget"]),
+            what,
+        ));
+    }
+    if settings.listen == settings.admin_listen && settings.listen.port() != 0 {
+        let what = "the address is the same as `server.listen`";
+        problems.add_new(
+            Problem::error(KeyPath::new(&["admin", "listen"]), what)
+                .hint("give the admin listener a different port"),
+        );
+    }
+    if settings.sources.is_empty() && settings.api.is_none() && !problems.has_errors() {
+        let what = "there are no sources, so every delivery will get 404";
+        problems.add_new(
+            Problem::warning(KeyPath::new(&["tenants"]), what)
+                .hint("add a section such as [tenants.TENANT.sources.SOURCE]"),
+        );
+    }
+}
+
+fn unknown_queue_tenants(config: &Config, problems: &mut Problems) {
+    for (name, queue) in &config.queue.sqs.separate {
+        for tenant in queue
+            .tenants
+            .iter()
+            .filter(|tenant| !config.tenants.contains_key(*tenant))
+        {
+            let at = KeyPath::new(&["queue", "sqs", "separate", name, "tenants"]);
+            let hint = nearest(tenant, "tenants", config.tenants.keys().map(String::as_str));
+            problems
+                .add_new(Problem::warning(at, format!("there is no tenant {tenant:?}")).hint(hint));
+        }
+    }
+}
+
+fn fixed(ttl: Ttl) -> Option<Duration> {
+    match ttl {
+        Ttl::Auto => None,
+        Ttl::Fixed(ttl) => Some(ttl),
+    }
+}
+
+fn pins(config: &Config, problems: &mut Problems) -> PinnedDigests {
+    let mut pins = PinnedDigests::new();
+    for (name, text) in &config.plugins.pinned {
+        let digest = HEXLOWER_PERMISSIVE.decode(text.as_bytes()).ok();
+        match digest.and_then(|digest| digest.try_into().ok()) {
+            Some(digest) => {
+                pins.insert(name.clone(), digest);
+            }
+            None => problems.add_new(
+                Problem::error(
+                    KeyPath::new(&["plugins", "pinned"]).then(name),
+                    "the value is not a SHA-256 digest of 64 hexadecimal digits",
+                )
+                .hint("`sha256sum FILE` prints the digest"),
+            ),
+        }
+    }
+    pins
+}
+
+fn fetch(config: &Config, directory: &Path, problems: &mut Problems) -> FetchSettings {
+    let mut addresses = HashMap::new();
+    for (host, text) in &config.fetch.addresses {
+        let path = KeyPath::new(&["fetch", "addresses"]).then(host);
+        match text.parse() {
+            Ok(address) => {
+                addresses.insert(host.to_ascii_lowercase(), address);
+            }
+            Err(_) => problems.add_new(
+                Problem::error(path, format!("{text:?} is not an address and port"))
+                    .hint("write it as \"10.0.0.1:443\" or \"[fd00::1]:443\""),
+            ),
+        }
+    }
+    let authorities = config.fetch.certificate_authorities.as_ref();
+    FetchSettings {
+        certificate_authorities: authorities.map(|path| directory.join(path)),
+        addresses,
+        proxy: super::proxy::read("fetch", config.fetch.proxy.as_deref(), directory, problems),
+    }
+}
+
+/// Reports limits that are zero, which would block every request.
+fn positive(config: &Config, problems: &mut Problems) {
+    let (server, plugins) = (&config.server, &config.plugins);
+    let zero = [
+        ("server", "max_body", server.max_body() == 0),
+        ("server", "max_header_bytes", server.max_header_bytes.0 == 0),
+        ("server", "max_headers", server.max_headers == 0),
+        (
+            "server",
+            "header_timeout",
+            server.header_timeout.0.is_zero(),
+        ),
+        (
+            "server",
+            "idle_timeout",
+            server.idle_timeout.is_some_and(|time| time.0.is_zero()),
+        ),
+        ("server", "body_timeout", server.body_timeout.0.is_zero()),
+        ("server", "max_connections", server.max_connections == 0),
+        ("server", "max_requests", server.max_requests == 0),
+        ("plugins", "fuel", plugins.fuel == 0),
+        ("plugins", "memory", plugins.memory.0 == 0),
+        ("plugins", "wall_clock", plugins.wall_clock.0.is_zero()),
+        ("plugins", "concurrent_calls", plugins.concurrent_calls == 0),
+        ("plugins", "output", plugins.output.0 == 0),
+        ("queue", "max_message", config.queue.max_message.0 == 0),
+    ];
+    for (section, key, _) in zero.iter().filter(|(_, _, zero)| *zero) {
+        let path = KeyPath::new(&[section, key]);
+        problems.add_new(Problem::error(path, "the value must be greater than zero"));
+    }
+}
+
+fn address(text: &str, section: &str, problems: &mut Problems) -> SocketAddr {
+    text.parse().unwrap_or_else(|_| {
+        let problem = Problem::error(
+            KeyPath::new(&[section, "listen"]),
+            format!("{text:?} is not an IP address and a port"),
+        );
+        problems
+            .add_new(problem.hint(
+                "write it as \"0.0.0.0:8080\" or \"[::]:8080\"; host names are not resolved",
+            ));
+        SocketAddr::from(([127, 0, 0, 1], 0))
+    })
+}
+
+fn http_limits(config: &Config) -> hookgate_listeners::ConnectionLimits {
+    let server = &config.server;
+    let plain = hookgate_listeners::ConnectionLimits::default();
+    // Released configurations raise `header_timeout` to keep a load balancer's idle connections open, so the default
+    // idle timeout is never shorter than `header_timeout`.
+    let idle_timeout = plain.idle_timeout.max(server.header_timeout.0);
+    hookgate_listeners::ConnectionLimits {
+        max_body: server.max_body(),
+        max_header_bytes: server.max_header_bytes.0,
+        max_headers: server.max_headers,
+        header_timeout: server.header_timeout.0,
+        idle_timeout: server.idle_timeout.map_or(idle_timeout, |time| time.0),
+        body_timeout: server.body_timeout.0,
+        min_body_rate: server.min_body_rate.0,
+        max_connections: server.max_connections,
+        max_connections_per_address: server.max_connections_per_address,
+        max_requests: server.max_requests,
+        memory_budget: server.memory_budget.0,
+        ..plain
+    }
+}
+
+fn plugin_limits(config: &Config, directory: &Path) -> SandboxLimits {
+    let plugins = &config.plugins;
+    SandboxLimits {
+        fuel: plugins.fuel,
+        memory: plugins.memory.0,
+        output: plugins.output.0,
+        wall_clock: plugins.wall_clock.0,
+        concurrent_calls: plugins.concurrent_calls,
+        cache: plugins.cache.as_ref().map(|cache| directory.join(cache)),
+        max_body: config.server.max_body(),
+        ..SandboxLimits::of(plugins.runtimes)
+    }
+}

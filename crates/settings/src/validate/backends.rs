@@ -1,0 +1,142 @@
+//! Validates the rules that apply to every kind of store and queue or involve both: durability, water marks and timing.
+
+use std::path::Path;
+use std::time::Duration;
+
+use hookgate_ingest::pipeline::Timing;
+use hookgate_ingest::pressure;
+
+use crate::policy::MAX_LEASE;
+use crate::problem::{KeyPath, Problem, Problems};
+use crate::settings::BackendSettings;
+use crate::units::{Ttl, shown};
+use crate::{Config, listen, queue, store};
+
+pub(super) fn backend(
+    config: &Config,
+    delivers: bool,
+    directory: &Path,
+    problems: &mut Problems,
+) -> BackendSettings {
+    let (store, queue) = (&config.store, &config.queue);
+    let kind = |section| KeyPath::new(&[section, "kind"]);
+    let both_embedded = store.kind.is_embedded() && queue.kind.is_embedded();
+    for (section, is_memory) in [
+        ("store", !store.kind.is_durable()),
+        ("queue", !queue.kind.is_durable()),
+    ] {
+        // Warn only once if both the store and the queue are in memory.
+        if is_memory && (section == "store" || store.kind.is_durable()) {
+            let what = "nothing is durable: every event is lost when the gateway stops";
+            problems.add_new(
+                Problem::warning(kind(section), what)
+                    .hint("use \"embedded\" except for benchmarks"),
+            );
+        }
+    }
+    let unused = [
+        ("store", store.path.is_some() && !store.kind.is_embedded()),
+        (
+            "queue",
+            queue.path.is_some() && (!queue.kind.is_embedded() || both_embedded),
+        ),
+    ];
+    for (section, _) in unused.into_iter().filter(|(_, unused)| *unused) {
+        let what = if both_embedded {
+            "this key is ignored, because the store and the queue share one database at `store.path`".to_owned()
+        } else {
+            format!("this key is ignored, because the {section} is not embedded")
+        };
+        problems.add_new(Problem::warning(KeyPath::new(&[section, "path"]), what));
+    }
+    BackendSettings {
+        store: store::settings(&config.store, &config.aws, directory, problems),
+        queue: queue::settings(
+            &config.queue,
+            config.store.kind,
+            &config.aws,
+            directory,
+            problems,
+        ),
+        policy: listen::policy(config, delivers, problems),
+    }
+}
+
+pub(super) fn pressure(config: &Config, problems: &mut Problems) -> pressure::PressureLimits {
+    let written = &config.queue.pressure;
+    let at = |key| KeyPath::new(&["queue", "pressure", key]);
+    let low_water = written.low_water.unwrap_or(written.high_water / 5 * 4);
+    let zero = [
+        ("high_water", written.high_water == 0),
+        ("poll", written.poll.0.is_zero()),
+        ("max_running", written.max_running == 0),
+        ("slow_send", written.slow_send.0.is_zero()),
+    ];
+    for (key, _) in zero.into_iter().filter(|(_, zero)| *zero) {
+        problems.add_new(Problem::error(
+            at(key),
+            "the value must be greater than zero",
+        ));
+    }
+    if low_water > written.high_water {
+        let what = "the value must not exceed `high_water`";
+        problems.add_new(Problem::error(at("low_water"), what));
+    }
+    if let Some(warning) = config.queue.kind.too_deep(written.high_water) {
+        problems.add_new(warning);
+    }
+    pressure::PressureLimits {
+        high_water: written.high_water,
+        low_water,
+        poll: written.poll.0,
+        max_running: written.max_running,
+        slow_send: written.slow_send.0,
+        memory_budget: config.server.memory_budget.0,
+    }
+}
+
+/// Validates and returns the timing settings. Clock skew is zero if both the store and the queue run inside this
+/// process.
+pub(super) fn timing(config: &Config, problems: &mut Problems) -> Timing {
+    let standard = Timing::default();
+    let is_local = config.store.kind.is_local() && config.queue.kind.is_local();
+    let timing = Timing {
+        window: config.queue.window.0,
+        skew: if is_local {
+            Duration::ZERO
+        } else {
+            standard.skew
+        },
+        ..standard
+    };
+    if !timing.allows(MAX_LEASE) {
+        let least = 2 * (MAX_LEASE + 2 * timing.skew + timing.enqueue_timeout);
+        let what = format!(
+            "{} is too short: a lease of {} and an enqueue timeout of {} must fit into half of the window",
+            shown(timing.window),
+            shown(MAX_LEASE),
+            shown(timing.enqueue_timeout),
+        );
+        let path = KeyPath::new(&["queue", "window"]);
+        problems
+            .add_new(Problem::error(path, what).hint(format!("use at least \"{}\"", shown(least))));
+    }
+    timing
+}
+
+/// Checks `store.claim_ttl`. A value that is too short for any provider is reported at that key instead of at each
+/// source.
+pub(super) fn store_ttl(config: &Config, timing: &Timing, problems: &mut Problems) {
+    let least = timing.window + MAX_LEASE;
+    if let Ttl::Fixed(ttl) = config.store.claim_ttl
+        && ttl < least
+    {
+        let (ttl, window, longest) = (shown(ttl), shown(timing.window), shown(MAX_LEASE));
+        let what = format!(
+            "{ttl} is too short: claims must last for at least the queue's deduplication window ({window}) plus one \
+             lease ({longest})"
+        );
+        let problem = Problem::error(KeyPath::new(&["store", "claim_ttl"]), what);
+        problems.add_new(problem.hint(format!("use \"auto\", or at least \"{}\"", shown(least))));
+    }
+}

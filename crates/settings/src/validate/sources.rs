@@ -1,0 +1,233 @@
+//! Validates the sources as far as possible without their plugins and secrets.
+
+use std::path::Path;
+
+use hookgate_backend::delivery::{Name, Ordering};
+use hookgate_ingest::tenants::{SourceHistory, TenantLimits};
+use hookgate_plugin_host::json::is_pointer;
+use hookgate_plugin_host::keys::HostPattern;
+use hookgate_plugin_host::ordering::KeyLocator;
+
+use super::{fixed, public_url};
+use crate::problem::{KeyPath, Problem, Problems};
+use crate::senders::SenderSettings;
+use crate::settings::{SourceSettings, TOLERANCE, source_path};
+use crate::units::Ttl;
+use crate::{Config, Redelivery, SecretRefs, Source};
+
+/// The maximum number of JSON pointers in `search`.
+const MAX_SEARCH_FIELDS: usize = 16;
+
+pub(super) fn sources(
+    config: &Config,
+    directory: &Path,
+    problems: &mut Problems,
+) -> Vec<SourceSettings> {
+    let mut all = Vec::new();
+    for (tenant, of_tenant) in &config.tenants {
+        let tenant_name = name(tenant, &KeyPath::new(&["tenants", tenant]), problems);
+        for (source, written) in &of_tenant.sources {
+            let path = source_path(tenant, source);
+            // Check this before the name, which may add an error at the same path. A source that could not be parsed is
+            // skipped, because further errors would only be consequences.
+            if !problems.has_error_at(&path) {
+                check_source(written, &path, problems);
+                check_ordering_key(written, path.then("ordering_key"), problems);
+                check_search(&written.search, &path.then("search"), problems);
+            }
+            if let Some(url) = &written.public_url {
+                let route = format!("/in/{tenant}/{source}");
+                let found = public_url::check(url, &route, path.then("public_url"));
+                problems.add_all(found.into_iter().collect());
+            }
+            let source_name = name(source, &path, problems);
+            if let (Some(tenant), Some(name)) = (&tenant_name, source_name) {
+                let default_ttl = config.store.claim_ttl;
+                all.push(source_settings(
+                    tenant.clone(),
+                    name,
+                    written,
+                    (default_ttl, of_tenant.limits.over(&config.limits)),
+                    SenderSettings::of(written, &path, directory, problems),
+                    directory,
+                ));
+            }
+        }
+    }
+    all
+}
+
+fn name(text: &str, path: &KeyPath, problems: &mut Problems) -> Option<Name> {
+    let name = Name::new(text);
+    if name.is_none() {
+        problems.add_new(Problem::error(path.clone(), format!("{text:?} is not a valid name")).hint(
+            "use at most 63 lower-case letters, digits and hyphens, and do not start with a hyphen",
+        ));
+    }
+    name
+}
+
+fn check_source(source: &Source, path: &KeyPath, problems: &mut Problems) {
+    match source.plugin.as_deref() {
+        None => problems.add_new(
+            Problem::error(path.then("plugin"), "this key is required")
+                .hint("set it to the name of the provider's plugin"),
+        ),
+        Some("") => problems.add_new(Problem::error(
+            path.then("plugin"),
+            "the plugin's name is empty",
+        )),
+        Some(_) => {}
+    }
+    for name in source
+        .key_forms
+        .keys()
+        .filter(|name| !source.secrets.contains_key(*name))
+    {
+        let secret = path.then("secrets").then(name);
+        // The secret may be missing only because its entry was invalid, which has already been reported.
+        if !problems.has_error_at(&secret) && !problems.has_error_at(&path.then("secrets")) {
+            let path = path.then("key_forms").then(name);
+            problems.add_new(Problem::error(
+                path,
+                format!("the source has no secret {name:?}"),
+            ));
+        }
+    }
+    for host in source
+        .key_hosts
+        .iter()
+        .filter(|host| HostPattern::new(host).is_none())
+    {
+        problems.add_new(
+            Problem::error(
+                path.then("key_hosts"),
+                format!("{host:?} is not a valid host name"),
+            )
+            .hint("omit the scheme and port; only labels before the last two may be `*`"),
+        );
+    }
+    for (key, time) in [
+        ("max_age", source.max_age),
+        ("content_ttl", source.content_ttl),
+    ] {
+        if time.is_some_and(|time| time.0.is_zero()) {
+            problems.add_new(Problem::error(
+                path.then(key),
+                "the value must be greater than zero",
+            ));
+        }
+    }
+}
+
+fn check_ordering_key(source: &Source, path: KeyPath, problems: &mut Problems) {
+    match source.ordering_key.as_deref().map(KeyLocator::parse) {
+        Some(Err(error)) => problems.add_new(Problem::error(path, error.to_string())),
+        Some(Ok(Some(_))) if source.ordering != Ordering::Key => {
+            problems.add_new(Problem::warning(
+                path,
+                "the ordering key has no effect on the order unless `ordering` is \"key\"",
+            ));
+        }
+        _ => {}
+    }
+}
+
+fn check_search(pointers: &[String], path: &KeyPath, problems: &mut Problems) {
+    if pointers.len() > MAX_SEARCH_FIELDS {
+        let what = format!("the list must not have more than {MAX_SEARCH_FIELDS} pointers");
+        return problems.add_new(Problem::error(path.clone(), what));
+    }
+    for pointer in pointers
+        .iter()
+        .filter(|pointer| pointer.is_empty() || !is_pointer(pointer))
+    {
+        let problem = Problem::error(path.clone(), format!("{pointer:?} is not a JSON pointer"));
+        problems
+            .add_new(problem.hint("start each name with a slash, as in \"/data/object/customer\""));
+    }
+}
+
+fn source_settings(
+    tenant: Name,
+    name: Name,
+    source: &Source,
+    (default_ttl, limits): (Ttl, TenantLimits),
+    senders: SenderSettings,
+    directory: &Path,
+) -> SourceSettings {
+    let below = |refs: &SecretRefs| refs.0.iter().map(|at| at.below(directory)).collect();
+    SourceSettings {
+        tenant,
+        name,
+        limits,
+        senders,
+        plugin: source.plugin.clone().unwrap_or_default(),
+        secrets: source
+            .secrets
+            .iter()
+            .map(|(name, refs)| (name.clone(), below(refs)))
+            .collect(),
+        key_forms: source.key_forms.clone(),
+        public_url: source.public_url.clone(),
+        options: source
+            .options
+            .iter()
+            .map(|(name, value)| (name.clone(), option(value)))
+            .collect(),
+        ordering: source.ordering,
+        ordering_key: source
+            .ordering_key
+            .as_deref()
+            .and_then(|text| KeyLocator::parse(text).ok()?),
+        signed_body: source.signed_body,
+        max_age: source.max_age.map(|time| time.0),
+        max_future: source.max_future.map_or(TOLERANCE, |time| time.0),
+        no_event_id: source.no_event_id,
+        same_id_other_body: source.same_id_other_body,
+        repeat: source.repeat,
+        in_flight: source.in_flight,
+        claim_outage: source.claim_outage,
+        overload: source.overload,
+        max_body: source.max_body.map(|size| size.0),
+        redelivery: source.redelivery == Some(Redelivery::Forward),
+        redelivery_after: source.redelivery_after.map(|time| time.0),
+        claim_ttl: fixed(source.claim_ttl.unwrap_or(default_ttl)),
+        content_ttl: source.content_ttl.map(|time| time.0),
+        key_hosts: source
+            .key_hosts
+            .iter()
+            .filter_map(|host| HostPattern::new(host))
+            .collect(),
+        sign_challenges: source.sign_challenges,
+        allow_weak_key: source.allow_weak_key,
+        keep_signature: source.keep_signature,
+        history: SourceHistory {
+            is_metadata_only: source.store_bodies == Some(false),
+            fields: source.search.clone(),
+        },
+    }
+}
+
+fn option(value: &toml::Value) -> String {
+    match value {
+        toml::Value::String(text) => text.clone(),
+        other => json(other).to_string(),
+    }
+}
+
+/// Converts a TOML value to JSON. Using the value's `Serialize` implementation would turn a date into a table.
+fn json(value: &toml::Value) -> serde_json::Value {
+    match value {
+        toml::Value::String(text) => text.as_str().into(),
+        toml::Value::Integer(number) => (*number).into(),
+        toml::Value::Float(number) => (*number).into(),
+        toml::Value::Boolean(truth) => (*truth).into(),
+        toml::Value::Datetime(time) => time.to_string().into(),
+        toml::Value::Array(list) => list.iter().map(json).collect(),
+        toml::Value::Table(table) => table
+            .iter()
+            .map(|(key, value)| (key.clone(), json(value)))
+            .collect(),
+    }
+}

@@ -1,0 +1,284 @@
+//! Passes the worker's sections of the file to `hookgate-consumer`, and connects them with the sources and the queue.
+
+use std::collections::HashMap;
+use std::mem::take;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use hookgate_backend::queue::consume::QueueId;
+use hookgate_consumer::aws::AccessKey;
+use hookgate_consumer::broker::sqs::QueueSettings as RemoteQueue;
+use hookgate_consumer::hosted::{
+    ApiUse, ParsedSections, RemoteQueues, RoutedSource, WorkerPlan, WorkerSections, tables,
+};
+use hookgate_history::HistorySettings;
+use hookgate_net::proxy::Proxy;
+use hookgate_providers::registry::Registry;
+use hookgate_providers::transforms;
+
+use super::problem::{KeyPath, Problem, Problems};
+use super::secret::{Environment, SecretRef};
+use super::settings::{QueueSettings, Settings, SourceSettings, WorkerQueue, WorkerSettings};
+use super::{Config, LoadedConfig};
+
+impl WorkerSettings {
+    /// Moves the worker's sections out of `config`.
+    pub(super) fn take(config: &mut Config, directory: &Path, aws_proxy: Option<Proxy>) -> Self {
+        let tenants = config.tenants.iter_mut().map(|(name, tenant)| {
+            let (destinations, routes) = (take(&mut tenant.destinations), take(&mut tenant.routes));
+            (
+                name.clone(),
+                tables::Tenant {
+                    destinations,
+                    routes,
+                    unmatched: tenant.unmatched,
+                },
+            )
+        });
+        let admin_listen = config.worker.admin_listen;
+        let sqs = &config.queue.sqs;
+        let parsed = ParsedSections {
+            queues: sqs
+                .separate
+                .values()
+                .flat_map(|queue| &queue.url)
+                .chain(&sqs.url)
+                .cloned()
+                .collect(),
+            programs: transforms::loader(
+                config
+                    .plugins
+                    .cache
+                    .as_ref()
+                    .map(|cache| directory.join(cache)),
+                config.plugins.runtimes,
+            ),
+            tenants: tenants.collect(),
+            worker: take(&mut config.worker),
+            retry: take(&mut config.retry),
+            parking: take(&mut config.parking),
+            horizon: take(&mut config.horizon),
+            history: config.history.take(),
+            databases: take(&mut config.databases),
+            destinations: take(&mut config.destinations),
+            routes: take(&mut config.routes),
+            api: config.api.as_ref().map(|api| ApiUse {
+                database: api.database.clone(),
+                has_destinations: api.destinations,
+            }),
+        };
+        let sections = WorkerSections::new(parsed, directory, aws_proxy);
+        Self {
+            secrets: sections.references(),
+            history_secrets: sections.history_references(),
+            sections: Arc::new(sections),
+            admin_listen,
+        }
+    }
+}
+
+impl WorkerQueue {
+    /// Returns how a worker in the gateway's process reaches `queue`.
+    pub(super) fn of(queue: &QueueSettings, sections: &WorkerSections) -> Self {
+        match queue {
+            QueueSettings::Sqs(sqs) => Self::Sqs {
+                url: sqs.url.clone(),
+                dead_letters: sections.dead_letters().map(str::to_owned),
+                separate: sqs
+                    .separate
+                    .iter()
+                    .map(|queue| (queue.url.clone(), queue.dead_letters.clone()))
+                    .collect(),
+                aws: sqs.aws.clone(),
+            },
+            QueueSettings::Store | QueueSettings::Embedded { .. } | QueueSettings::Memory => {
+                Self::Local
+            }
+        }
+    }
+}
+
+/// Returns whether the events of a built-in provider have a type only if the source says where it is.
+fn needs_type_option(registry: &Registry, plugin: &str) -> bool {
+    let mut options = registry
+        .manifest(plugin)
+        .into_iter()
+        .flat_map(|manifest| manifest.options);
+    options.any(|option| option.name == "type" && option.default.is_none())
+}
+
+/// Returns the sources to compare with the routes. After an error there are none, because sources or routes may be missing,
+/// and warnings about them would only be consequences.
+pub(super) fn routed<'a>(
+    sources: &'a [SourceSettings],
+    problems: &Problems,
+) -> Vec<RoutedSource<'a>> {
+    let sources = if problems.has_errors() { &[] } else { sources };
+    let registry = Registry::default();
+    let mut known = HashMap::new();
+    let routed = sources.iter().map(|source| RoutedSource {
+        tenant: source.tenant.as_str(),
+        name: source.name.as_str(),
+        plugin: &source.plugin,
+        has_types: source.options.contains_key("type")
+            || !*known
+                .entry(&source.plugin)
+                .or_insert_with(|| needs_type_option(&registry, &source.plugin)),
+        keeps_signature: source.keep_signature,
+        at: source.path(),
+    });
+    routed.collect()
+}
+
+/// Warns of each source that has `search` although there is no history.
+pub(super) fn unsearchable(
+    sources: &[SourceSettings],
+    sections: &WorkerSections,
+) -> impl Iterator<Item = Problem> {
+    let searched = sources
+        .iter()
+        .filter(|source| !source.history.fields.is_empty() && !sections.has_history());
+    searched.map(|source| {
+        Problem::warning(
+            source.path().then("search"),
+            "this key has no effect without a history",
+        )
+        .hint("add a [history] section")
+    })
+}
+
+/// Adds the problems of the worker's sections that can be found without secrets.
+pub(super) fn validate(settings: &Settings, problems: &mut Problems) {
+    let (sections, sources) = (
+        &settings.worker.sections,
+        routed(&settings.sources, problems),
+    );
+    let mut found = problems.none();
+    found.add_all(sections.validate(&sources));
+    if sections.delivers() && settings.backend.queue == QueueSettings::Memory {
+        let what = "the worker cannot read an in-memory queue\nhint: remove this key to use the embedded queue";
+        found.add(Problem::error(KeyPath::new(&["queue", "kind"]), what));
+    }
+    if sections.dead_letters().is_some() && !settings.backend.queue.is_remote() {
+        let what =
+            "this key is ignored, because the dead letters of the embedded queue are always parked";
+        found.add(Problem::warning(
+            KeyPath::new(&["worker", "dead_letters"]),
+            what,
+        ));
+    }
+    found.add_all(unsearchable(&settings.sources, sections).collect());
+    problems.extend_new(found);
+}
+
+/// A worker's plan, and its queues unless it reads the embedded queue directly.
+pub struct WorkerParts {
+    /// The destinations, routes, limits and parking store.
+    pub plan: WorkerPlan,
+    /// The queues, if they are reached over the network.
+    pub queues: Option<RemoteQueues>,
+}
+
+impl LoadedConfig {
+    /// Returns the settings of `[history]`, if the configuration has that section. Fails if the secrets of its database
+    /// are unusable.
+    pub fn history(
+        &self,
+        environment: &impl Environment,
+    ) -> Result<Option<HistorySettings>, Problems> {
+        self.settings
+            .worker
+            .sections
+            .history(environment)
+            .map_err(|found| {
+                let mut problems = self.problems.none();
+                problems.add_all(found);
+                self.located(problems)
+            })
+    }
+
+    /// Reads the worker's secrets and builds its destinations. Returns `None` and an error if the secrets of its queue
+    /// or parking store are unusable. Other errors concern single destinations, whose events then wait.
+    pub fn worker(&self, environment: &impl Environment) -> (Option<WorkerParts>, Problems) {
+        let (plan, found) = self.settings.worker.sections.plan(environment);
+        let mut problems = self.problems.none();
+        problems.add_all(found);
+        let parts = plan.and_then(|plan| {
+            let queues = self.remote_queues(plan.visibility(), environment);
+            let queues = queues.map_err(|problem| problems.add(problem)).ok()?;
+            Some(WorkerParts {
+                plan: plan.with_payloads(self.settings.payloads.clone()),
+                queues,
+            })
+        });
+        (parts, self.located(problems))
+    }
+
+    fn remote_queues(
+        &self,
+        visibility: Duration,
+        environment: &impl Environment,
+    ) -> Result<Option<RemoteQueues>, Problem> {
+        Ok(match &self.settings.worker_queue {
+            WorkerQueue::Local => None,
+            WorkerQueue::Sqs {
+                url,
+                dead_letters,
+                separate,
+                aws,
+            } => {
+                let queue = |url: &str| {
+                    let region = aws
+                        .region
+                        .clone()
+                        .or_else(|| RemoteQueue::ambient_region(url));
+                    RemoteQueue::at(url, visibility).with(region, aws.endpoint.clone())
+                };
+                Some(RemoteQueues {
+                    events: queue(url),
+                    dead_letters: dead_letters.as_deref().map(queue),
+                    separate: separate
+                        .iter()
+                        .map(|(url, dead)| (queue(url), dead.as_deref().map(queue)))
+                        .collect(),
+                    key: None,
+                    proxy: aws.proxy.clone(),
+                })
+            }
+            WorkerQueue::Listener {
+                origin,
+                key_id,
+                secret,
+                ..
+            } => {
+                let queue = |id: QueueId| {
+                    RemoteQueue::at(&format!("{origin}/000000000000/{}", id.name()), visibility)
+                };
+                Some(RemoteQueues {
+                    events: queue(QueueId::Events),
+                    dead_letters: Some(queue(QueueId::Dead)),
+                    separate: Vec::new(),
+                    key: Some(access_key(key_id, secret, environment)?),
+                    proxy: None,
+                })
+            }
+        })
+    }
+}
+
+fn access_key(
+    id: &str,
+    secret: &SecretRef,
+    environment: &impl Environment,
+) -> Result<AccessKey, Problem> {
+    let error =
+        |what: String| Problem::error(KeyPath::new(&["queue", "listen", "access_keys", id]), what);
+    let value = secret.read(environment).map_err(error)?.verbatim();
+    let text =
+        str::from_utf8(value.expose()).map_err(|_| error(format!("{secret} is not UTF-8 text")))?;
+    Ok(AccessKey {
+        id: id.to_owned(),
+        secret: text.to_owned().into(),
+    })
+}

@@ -1,0 +1,397 @@
+//! The gateway's metrics and log rate limits. Other modules record metrics through typed methods, so metric names
+//! appear only in this module and its submodules.
+//!
+//! The counters that every delivery updates are looked up once per source. Each update then costs one atomic addition.
+
+mod certificates;
+mod consumers;
+mod labels;
+mod log_limit;
+mod payloads;
+mod registry;
+mod source;
+pub mod target;
+
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use hookgate_backend::delivery::Name;
+use hookgate_backend::queue::QueueDepth;
+use hookgate_control::ControlMetrics;
+use hookgate_history::RecorderMetrics;
+use hookgate_plugin_host::keys::FetchObserver;
+use hookgate_process::log::{LogContext, LogPermit, LogRateLimit};
+use hookgate_trace::Trace;
+use labels::{
+    BackendLabels, DeliveryLabels, DepthLabels, FaultLabels, KeyLabels, RejectLabels, ResultLabels,
+    SourceLabels,
+};
+pub use labels::{OutcomeLabel, Step};
+pub use log_limit::LogLimiter;
+use log_limit::{LogBudget, RejectionLimiters};
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::metrics::histogram::Histogram;
+use prometheus_client::registry::Registry;
+use source::SourceSteps;
+pub use source::{SourceMetrics, unstable_ids_of};
+
+/// Responses that take longer than this are counted as slow. If more than 1% are slow, the 99th percentile is above
+/// this value. That allows a latency alarm in monitoring systems that cannot alarm on histograms.
+const SLOW: Duration = Duration::from_secs(1);
+
+/// All of the gateway's metrics, and the rate limiters of its log.
+pub struct Telemetry {
+    registry: Registry,
+    shows_idle: AtomicBool,
+    deliveries: Family<DeliveryLabels, Counter>,
+    rejected: Family<RejectLabels, Counter>,
+    faults: Family<FaultLabels, Counter>,
+    keys: Family<KeyLabels, Counter>,
+    fetches: Family<ResultLabels, Counter>,
+    reloads: Family<ResultLabels, Counter>,
+    backups: Family<ResultLabels, Counter>,
+    reload_refused: Gauge,
+    refresh_troubles: Gauge,
+    slow_answers: Counter,
+    same_id: Family<SourceLabels, Counter>,
+    unclaimed: Family<SourceLabels, Counter>,
+    redelivered: Family<SourceLabels, Counter>,
+    unstable_ids: Family<SourceLabels, Counter>,
+    depth: Family<DepthLabels, Gauge>,
+    depth_stale: Gauge,
+    separate_depth: Family<labels::SeparateQueueLabels, Gauge>,
+    limited: Family<labels::LimitLabels, Counter>,
+    backlogs_full: Gauge,
+    backlog_stale: Gauge,
+    pressure: Gauge,
+    skew: Family<BackendLabels, Gauge<f64, AtomicU64>>,
+    ttl_missing: Gauge,
+    age: Histogram,
+    unroutable: Counter,
+    unsettled: Counter,
+    unreplicated: Counter,
+    running: Gauge,
+    bytes: Gauge,
+    connections: Gauge,
+    connections_refused: Counter,
+    consumers: consumers::ConsumerMetrics,
+    history: RecorderMetrics,
+    control: ControlMetrics,
+    pub payloads: payloads::PayloadMetrics,
+    pub certificates: certificates::CertificateMetrics,
+    sources_unavailable: Gauge,
+    sources_forgeable: Gauge,
+    steps: [Histogram; Step::ALL.len()],
+    source_steps: SourceSteps,
+    lines: Arc<LogBudget>,
+    unroutable_lines: LogLimiter,
+    connection_lines: RejectionLimiters,
+    key_lines: LogLimiter,
+}
+
+impl Telemetry {
+    /// Returns the metrics for the recorder of the history.
+    pub fn history_metrics(&self) -> RecorderMetrics {
+        self.history.clone()
+    }
+
+    /// Returns the metrics for the control store and the management API.
+    pub fn control_metrics(&self) -> ControlMetrics {
+        self.control.clone()
+    }
+
+    /// Counts an event that was sent to the queue without a claim.
+    pub fn unclaimed(&self, source: &SourceMetrics) {
+        self.unclaimed.get_or_create(&source.labels()).inc();
+    }
+
+    /// Counts a known event that was sent to the queue again because its redelivery was requested.
+    pub fn redelivered(&self, source: &SourceMetrics) {
+        self.redelivered.get_or_create(&source.labels()).inc();
+    }
+
+    /// Counts an event whose body recently arrived with a different id.
+    pub fn unstable_id(&self, source: &SourceMetrics) {
+        self.unstable_ids.get_or_create(&source.labels()).inc();
+    }
+
+    /// Returns the numbers of visible and in-flight messages that were last recorded, if any were.
+    pub fn last_queue_depth(&self) -> Option<[u64; 2]> {
+        let read = |state| Some(self.depth.get(&DepthLabels { state })?.get().unsigned_abs());
+        Some([read("visible")?, read("in-flight")?])
+    }
+
+    /// Records the number of messages in the queue.
+    pub fn queue_depth(&self, depth: QueueDepth) {
+        let states = [
+            ("visible", depth.visible),
+            ("in-flight", depth.in_flight),
+            ("delayed", depth.delayed),
+        ];
+        for (state, messages) in states {
+            let messages = i64::try_from(messages).unwrap_or(i64::MAX);
+            self.depth
+                .get_or_create(&DepthLabels { state })
+                .set(messages);
+        }
+    }
+
+    /// Records the backpressure level, and whether the queue depth that it is based on is stale.
+    pub fn pressure(&self, level: i64, is_stale: bool) {
+        self.pressure.set(level);
+        self.depth_stale.set(i64::from(is_stale));
+    }
+
+    /// Records by how many seconds a backend's clock is ahead of the local clock.
+    pub fn clock_skew(&self, backend: &'static str, ahead: f64) {
+        self.skew
+            .get_or_create(&BackendLabels { backend })
+            .set(ahead);
+    }
+
+    /// Records by how much the claim TTL is too short for the queue's retention.
+    pub fn claim_ttl_missing(&self, lacks: Duration) {
+        let seconds = i64::try_from(lacks.as_secs()).unwrap_or(i64::MAX);
+        self.ttl_missing.set(seconds);
+    }
+
+    /// Sets whether the sources that are created from now on have series before their first delivery.
+    pub fn show_idle(&self, is_shown: bool) {
+        self.shows_idle.store(is_shown, Relaxed);
+    }
+
+    /// Returns whether sources and destinations without activity have series.
+    pub fn shows_idle(&self) -> bool {
+        self.shows_idle.load(Relaxed)
+    }
+
+    /// Creates the metrics handle of a source.
+    pub fn source(&self, tenant: &Name, source: &Name) -> SourceMetrics {
+        let metrics = SourceMetrics {
+            outcomes: OnceLock::new(),
+            all_outcomes: self.deliveries.clone(),
+            steps: Default::default(),
+            all_steps: self.source_steps.clone(),
+            lines: Arc::clone(&self.lines),
+            refusals: RejectionLimiters::of(&self.lines),
+            tenant: tenant.to_string(),
+            source: source.to_string(),
+        };
+        if self.shows_idle() {
+            metrics.counters();
+        }
+        metrics
+    }
+
+    /// Removes the series that every source has, so that sources that come and go do not accumulate.
+    pub fn remove_source(&self, metrics: &SourceMetrics) {
+        let (tenant, source) = (|| metrics.tenant.clone(), || metrics.source.clone());
+        for outcome in OutcomeLabel::ALL {
+            self.deliveries.remove(&metrics.outcome_labels(outcome));
+        }
+        for step in Step::ALL {
+            let labels = labels::SourceStepLabels {
+                tenant: tenant(),
+                source: source(),
+                step: step.name(),
+            };
+            self.source_steps.count.remove(&labels);
+            self.source_steps.seconds.remove(&labels);
+        }
+    }
+
+    /// Logs a summary of delivery outcomes once a minute. Never returns.
+    pub async fn sum_up(&self) {
+        log_limit::sum_up(&self.lines).await;
+    }
+
+    /// Creates a separate rate limiter for log lines that other components write about unauthenticated deliveries.
+    pub fn place(&self) -> LogLimiter {
+        LogLimiter::of(&self.lines)
+    }
+
+    /// Counts a connection that was closed before it sent a valid request. Returns a permit if a log line may be
+    /// written.
+    pub fn connection_line(&self, kind: &'static str) -> Option<LogPermit> {
+        self.connection_lines.line(kind)
+    }
+
+    /// Records the duration of one processing step of the current delivery, also in its trace.
+    pub fn step(&self, source: &SourceMetrics, step: Step, took: Duration) {
+        self.steps[step as usize].observe(took.as_secs_f64());
+        source.step(step, took);
+        if hookgate_trace::is_on()
+            && let Some(trace) = LogContext::current_delivery().and_then(Trace::of)
+        {
+            trace.step(step.name(), took);
+        }
+    }
+
+    /// Counts a rejected delivery.
+    pub fn rejected(&self, source: &SourceMetrics, reason: &'static str) {
+        let labels = RejectLabels {
+            tenant: source.tenant.clone(),
+            source: source.source.clone(),
+            reason,
+        };
+        self.rejected.get_or_create(&labels).inc();
+    }
+
+    /// Counts a new event that was rejected at a limit.
+    pub fn limited(&self, source: &SourceMetrics, limit: &'static str) {
+        let tenant = source.tenant.clone();
+        self.limited
+            .get_or_create(&labels::LimitLabels { tenant, limit })
+            .inc();
+    }
+
+    /// Records the number of tenants whose backlog is full, and whether the counts are too old to be used.
+    pub fn backlog_limits(&self, full: usize, is_stale: bool) {
+        self.backlogs_full
+            .set(i64::try_from(full).unwrap_or(i64::MAX));
+        self.backlog_stale.set(is_stale.into());
+    }
+
+    /// Records the number of messages in a separate queue.
+    pub fn separate_queue_depth(&self, queue: &str, depth: u64) {
+        let labels = labels::SeparateQueueLabels {
+            queue: queue.to_owned(),
+        };
+        self.separate_depth
+            .get_or_create(&labels)
+            .set(i64::try_from(depth).unwrap_or(i64::MAX));
+    }
+
+    /// Counts a plugin call that failed to complete.
+    pub fn plugin_fault(&self, plugin: &str, kind: &'static str) {
+        self.faults
+            .get_or_create(&FaultLabels {
+                plugin: plugin.to_owned(),
+                kind,
+            })
+            .inc();
+    }
+
+    /// Counts a response as slow if it took more than one second from the arrival of the request headers.
+    pub fn answered(&self, took: Duration) {
+        if took > SLOW {
+            self.slow_answers.inc();
+        }
+    }
+
+    /// Counts a reload of the configuration and plugins. `taken` is true if the reload was applied.
+    pub fn reloaded(&self, taken: bool) {
+        let result = if taken { "taken" } else { "refused" };
+        self.reloads.get_or_create(&ResultLabels { result }).inc();
+        self.reload_refused.set(i64::from(!taken));
+    }
+
+    /// Counts a backup that the admin listener started to send. `is_sent` is true if it was sent completely.
+    pub fn backup_ended(&self, is_sent: bool) {
+        let result = if is_sent { "sent" } else { "failed" };
+        self.backups.get_or_create(&ResultLabels { result }).inc();
+    }
+
+    /// Records the number of current problems with refreshing the configuration or secrets from AWS.
+    pub fn refresh_troubles(&self, count: usize) {
+        self.refresh_troubles
+            .set(i64::try_from(count).unwrap_or(i64::MAX));
+    }
+
+    /// Counts a delivery that was verified with the value at index `place` of the named secret.
+    pub fn key_matched(&self, source: &SourceMetrics, secret: &str, place: usize) {
+        let labels = KeyLabels {
+            tenant: source.tenant.clone(),
+            source: source.source.clone(),
+            secret: secret.to_owned(),
+            place: place as u64,
+        };
+        self.keys.get_or_create(&labels).inc();
+    }
+
+    /// Counts an event whose id was seen before with different content.
+    pub fn same_id(&self, source: &SourceMetrics) {
+        self.same_id.get_or_create(&source.labels()).inc();
+    }
+
+    /// Records the age of a signature in milliseconds. The age is negative if the timestamp is in the future.
+    pub fn signed_age(&self, ms: i64) {
+        #[allow(
+            clippy::cast_precision_loss,
+            reason = "the histogram's buckets are coarser than the lost precision"
+        )]
+        self.age.observe(ms as f64 / 1000.0);
+    }
+
+    /// Counts a request whose path matches no source. Returns a permit if a log line may be written.
+    pub fn unroutable(&self) -> Option<LogPermit> {
+        self.unroutable.inc();
+        self.lines.unroutable();
+        self.unroutable_lines.line()
+    }
+
+    /// Counts a claim that was settled, but was confirmed by fewer replicas than required.
+    pub fn unreplicated(&self) {
+        self.unreplicated.inc();
+    }
+
+    /// Counts an accepted event whose claim could not be settled (marked as accepted) before the retries ran out.
+    pub fn unsettled(&self) {
+        self.unsettled.inc();
+    }
+
+    /// Records the number of events in flight and the bytes of memory that deliveries use.
+    pub fn load(&self, running: usize, bytes: usize) {
+        let signed = |count| i64::try_from(count).unwrap_or(i64::MAX);
+        self.running.set(signed(running));
+        self.bytes.set(signed(bytes));
+    }
+
+    /// Returns the gauge of open connections.
+    pub fn connections(&self) -> &Gauge {
+        &self.connections
+    }
+
+    /// Counts a connection that was closed because its IP address had reached the connection limit.
+    pub fn connection_refused(&self) {
+        self.connections_refused.inc();
+    }
+
+    /// Records how many sources are unavailable, and how many lack an option that is needed to reject forged
+    /// deliveries.
+    pub fn sources(&self, unavailable: usize, forgeable: usize) {
+        let gauge = |count: usize| i64::try_from(count).unwrap_or(i64::MAX);
+        self.sources_unavailable.set(gauge(unavailable));
+        self.sources_forgeable.set(gauge(forgeable));
+    }
+
+    /// Encodes all metrics in the OpenMetrics text format, which Prometheus reads.
+    pub fn encode(&self) -> String {
+        let mut text = String::new();
+        // Writing to a `String` cannot fail.
+        let _ = prometheus_client::encoding::text::encode(&mut text, &self.registry);
+        text
+    }
+}
+
+/// Limits the log lines about keys that could not be fetched.
+impl LogRateLimit for Telemetry {
+    fn permit(&self) -> Option<LogPermit> {
+        self.key_lines.line()
+    }
+}
+
+impl FetchObserver for Telemetry {
+    fn key_fetched(&self, result: &'static str) {
+        self.fetches.get_or_create(&ResultLabels { result }).inc();
+    }
+}
+
+/// The telemetry handle that all components of a gateway share.
+pub type SharedTelemetry = Arc<Telemetry>;
+
+#[cfg(test)]
+mod tests;
