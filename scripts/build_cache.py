@@ -25,7 +25,7 @@ WASM_PROFILES = ("release", "wasm32-unknown-unknown/release")
 # Each directory below `target` that cargo builds in, with the profiles to cache.
 BUILDS = {
     ".": ("debug",),
-    "debug/build/plugins": WASM_PROFILES,  # gateway/build.rs
+    "debug/build/plugins": WASM_PROFILES,  # crates/providers/build.rs
     "tmp/plugin-crates": WASM_PROFILES,  # the tests that run `hookgate plugin build`
     "semver": ("debug",),  # scripts/semver.sh
 }

@@ -34,7 +34,7 @@ for name, kind, labels in re.findall(r"^\| `(hookgate_\w+)` \| (\w+) \| ([^|]*) 
 if len(metrics) < 20:
     sys.exit("docs/reference/metrics.md has no table that can be read\nhint: compare this script with it")
 # A metric with labels is told only once it has a series, and so can be missed when that page is made.
-for file in [root / "crates/telemetry/src/lib.rs", *(root / "crates/telemetry/src").glob("*.rs")]:
+for file in (root / "crates/telemetry/src").glob("*.rs"):
     for name in re.findall(r'\.register(?:_with_unit)?\(\s*"(\w+)"', file.read_text()):
         if not any(re.fullmatch(rf"hookgate_{name}(_seconds|_bytes)?(_total)?", listed) for listed in metrics):
             problems.append(f"docs/reference/metrics.md lacks `hookgate_{name}`: give it a series in `used` of crates/telemetry/src/tests.rs")
@@ -226,7 +226,7 @@ calls = {
     "dynamodb": {"DeleteItem", "DescribeTable", "DescribeTimeToLive", "GetItem", "PutItem", "UpdateItem"},
     "sqs": {"GetQueueAttributes", "GetQueueUrl", "SendMessage"},
 }
-code = "".join(file.read_text() for file in (root / "gateway/src").rglob("*.rs"))
+code = "".join(file.read_text() for file in (root / "crates/aws-backend/src").rglob("*.rs"))
 # `hookgate dev create-tables` is for stand-ins.
 ours = {"create_table", "create_queue", "update_time_to_live"}
 # Only `hookgate claims` scans the table, with the user's own credentials.

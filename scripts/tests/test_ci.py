@@ -141,7 +141,7 @@ class InputsOfThisProject(unittest.TestCase):
             "consumer/src/lib.rs": {"lint-docs", "semver"},
             "docs/operations/runbook.md": {"docs", "infra-e2e"},
             "docs/reference/configuration.md": packaging | {"docs", "infra-e2e", "story"},
-            "gateway/build.rs": {"install-check"},
+            "crates/providers/build.rs": {"install-check"},
             "crates/embedded/src/storage/log.rs": {"lint-logs"},
             "gateway/src/lib.rs": {"lint-docs"},
             "infra/modules/queue/main.tf": {"infra-check", "infra-e2e", "infra-plans"},

@@ -24,6 +24,7 @@ pub enum StoreLock {
     Absent,
     /// Another process has the store open for writing.
     InUse,
+    /// This process now holds the store's lock.
     Acquired(StoppedStore),
 }
 

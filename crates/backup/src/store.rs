@@ -77,6 +77,7 @@ impl BackupStore {
         }
     }
 
+    /// Returns the store with this name.
     pub fn named(name: &str) -> Result<Self, BackupError> {
         let found = Self::ALL.into_iter().find(|store| store.name() == name);
         found.ok_or_else(|| BackupError::Unknown {
@@ -133,6 +134,7 @@ impl BackupStore {
     }
 }
 
+/// Returns the options with which a backup opens redb files.
 pub fn builder() -> Builder {
     let mut builder = Builder::new();
     builder

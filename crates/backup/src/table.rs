@@ -12,8 +12,10 @@ use super::stream::{self, RecordFields};
 
 /// A table definition without its key and value types, so that the tables of a store fit in one list.
 pub trait CopiedTable {
+    /// Returns the table's name in the database.
     fn table_name(&self) -> &str;
 
+    /// Returns the number of rows.
     fn count(&self, from: &ReadTransaction) -> Result<u64, redb::Error>;
 
     /// Writes every row to the stream.

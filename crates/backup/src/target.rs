@@ -12,6 +12,7 @@ use hookgate_process::directory::create_private_directory;
 
 use super::BackupError;
 
+/// The subdirectory that holds the stores until the backup is complete.
 pub const STAGING: &str = "incomplete";
 
 /// A backup in progress. Dropping it removes the files that have been written.
@@ -33,6 +34,7 @@ impl BackupTarget {
         }
     }
 
+    /// Starts a backup in a missing or empty directory.
     pub fn create(directory: &Path) -> Result<Self, BackupError> {
         Self::expect_unused(directory)?;
         create_private_directory(directory).map_err(BackupError::at(directory))?;

@@ -30,6 +30,7 @@ use super::storage::log::Log;
 const LOG_TARGET: &str = "hookgate::embedded::file";
 
 pub(crate) const MARKER: &str = "FORMAT";
+/// The name of the file that identifies the queue.
 pub const IDENTITY: &str = "IDENTITY";
 /// The directory of format 2. Nothing in it is named "log", which would invite its deletion when the disk is full.
 pub const LOG: &str = "segments";

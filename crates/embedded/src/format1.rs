@@ -13,6 +13,7 @@ use super::sequence::SequenceFile;
 use super::storage::entry::Counters;
 use super::storage::error::{FileError, damage};
 
+/// The name of the database file.
 pub const DATABASE: &str = "hookgate.redb";
 
 /// The size of the page cache, in bytes.

@@ -21,7 +21,9 @@ use super::storage::layout::{replace_file, sync_directory};
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct QueueIdentity {
+    /// The queue's id.
     pub id: String,
+    /// The parking store that was last used with the queue.
     pub parking: Option<RecordedParking>,
     /// The last sequence number when a shared parking store was first recorded. No copy without an id has a later event.
     pub adopted_sequence: Option<u64>,
@@ -36,9 +38,11 @@ pub struct QueueIdentity {
 /// The parking store that a queue was last used with.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecordedParking {
+    /// The parking store's id.
     pub id: String,
     /// The kind of store, with the name of its table or schema.
     pub location: String,
+    /// The parking store's last known generation.
     pub generation: u64,
 }
 

@@ -24,6 +24,7 @@ pub const NOON: u64 = 1_700_000_000_000;
 
 /// A plugin that returns a preset result and records its calls.
 pub struct FakePlugin {
+    /// The manifest that the plugin reports.
     pub manifest: Manifest,
     answer: Mutex<Result<Verdict, PluginFault>>,
     asked: Mutex<Vec<(Arc<Delivery>, Arc<SourceSetup>)>>,

@@ -20,60 +20,91 @@ use hookgate_backup::BackupError;
 /// The reason why a restore or a repair failed.
 #[derive(Debug, thiserror::Error)]
 pub enum RecoveryError {
+    /// A file operation failed.
     #[error(
         "cannot use {}: {reason}\nhint: run the command as Hookgate's user, with enough free space for a copy of the store",
         path.display()
     )]
-    File { path: PathBuf, reason: io::Error },
+    File {
+/// The file or directory.
+path: PathBuf,
+/// The system's error.
+reason: io::Error },
+    /// Another process has locked this store.
     #[error("{} is open in another process\nhint: stop Hookgate first", _0.display())]
     InUse(PathBuf),
+    /// An earlier restore or repair has not finished.
     #[error(
         "`hookgate {command}` has not finished in {}\nhint: unless it is still running, run it again",
         directory.display()
     )]
-    Unfinished { command: String, directory: PathBuf },
+    Unfinished {
+/// Its command.
+command: String,
+/// The store's directory.
+directory: PathBuf },
+    /// This command was interrupted before it replaced a store.
     #[error(
         "`hookgate {0}` was interrupted before it replaced any store\n\
          hint: run it again; to keep the current stores instead, delete the file `UNFINISHED` in each store's directory"
     )]
     InterruptedRestore(String),
+    /// This link points to a missing directory.
     #[error("{} is a link to a missing directory\nhint: mount or create that directory", _0.display())]
     DanglingLink(PathBuf),
+    /// This part of a store is on another file system.
     #[error(
         "{} is on another file system than the rest of its store\n\
          hint: no store was replaced; mount or link the store's whole directory instead",
         _0.display()
     )]
     SplitStore(PathBuf),
+    /// This directory has no store to restore.
     #[error(
         "{} has none of the stores to restore\n\
          hint: name a directory that `hookgate backup` has written, and a configuration with such stores on this machine",
         _0.display()
     )]
     NoBackup(PathBuf),
+    /// The backup in this directory was interrupted.
     #[error("the backup in {} was interrupted\nhint: restore another one", _0.display())]
     IncompleteBackup(PathBuf),
+    /// A selected store cannot be restored.
     #[error("cannot restore `{store}`, because {reason}\nhint: leave it out of `--only`")]
     Unavailable {
-        store: &'static str,
-        reason: &'static str,
+/// The store's name.
+store: &'static str,
+/// What prevents it.
+reason: &'static str,
     },
+    /// A store in the backup is damaged.
     #[error(
         "the backup's `{store}` is damaged: {reason}\n\
          hint: nothing was changed; restore another backup, or the other stores with `--only`, or copy this store into place \
          and run `hookgate repair`"
     )]
-    DamagedBackup { store: &'static str, reason: String },
+    DamagedBackup {
+/// The store's name.
+store: &'static str,
+/// What the check found.
+reason: String },
+    /// Some stores already have files. Holds their names, and the suggested value of `--only`.
     #[error(
         "these stores already have files: {0}\n\
          hint: nothing was changed; add `--force` to move those files aside, or select the lost stores with `--only {1}`"
     )]
     Occupied(String, String),
+    /// The backup's encryption key is unavailable.
     #[error(
         "the backup's tenants need the encryption key {id}, which cannot be read from {references}\n\
          hint: nothing was changed; put back the key from the time of the backup, or restore the other stores with `--only`"
     )]
-    MissingKey { id: String, references: String },
+    MissingKey {
+/// The key's id.
+id: String,
+/// The configured locations of keys.
+references: String },
+    /// Nothing can be saved from this store.
     #[error(
         "nothing can be saved from this store\n\
          hint: run `hookgate restore DIR --only {} --force`; without a backup, move its files away and run \
@@ -81,14 +112,19 @@ pub enum RecoveryError {
         _0.name(), _0.name().replace("data", "queue")
     )]
     BeyondRepair(store::LocalStore),
+    /// These stores could not be repaired.
     #[error("these stores could not be repaired: {0}")]
     Unrepaired(String),
+    /// A store could not be copied or checked.
     #[error(transparent)]
     Backup(#[from] BackupError),
+    /// The embedded database could not be opened.
     #[error(transparent)]
     Data(#[from] hookgate_embedded::DatabaseOpenError),
+    /// The history store failed.
     #[error(transparent)]
     History(#[from] hookgate_history::HistoryError),
+    /// The control store failed.
     #[error(transparent)]
     Control(#[from] hookgate_control::ControlError),
 }

@@ -45,6 +45,7 @@ pub fn write(backup: &Path) -> Result<(), RecoveryError> {
 pub(super) struct BackupManifest(Vec<(PathBuf, String)>);
 
 impl BackupManifest {
+    /// Reads the manifest of a backup.
     pub fn read(backup: &Path) -> Result<Self, RecoveryError> {
         let path = backup.join(MANIFEST);
         let bytes = match fs::read(&path) {
@@ -60,6 +61,7 @@ impl BackupManifest {
         ))
     }
 
+    /// Returns whether the manifest has a file of this store.
     pub fn lists(&self, store: LocalStore) -> bool {
         self.0
             .iter()

@@ -89,6 +89,7 @@ pub(super) struct Replacement {
 }
 
 impl Replacement {
+    /// Locks the stores that the plan replaces.
     pub fn lock(settings: &Settings, plan: ReplacementPlan) -> Result<Self, RecoveryError> {
         let stores = StoreDirectory::all(settings);
         let mut locks = StoreLocks::default();

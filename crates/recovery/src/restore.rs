@@ -21,12 +21,15 @@ use super::{RecoveryError, RecoveryOutput, damage, redb_file};
 
 /// The source, target and options of a restore.
 pub struct RestoreRequest<'a> {
+    /// The settings that locate the stores.
     pub settings: &'a Settings,
+    /// The backup's directory.
     pub backup: &'a Path,
     /// The stores to restore, or none for all.
     pub only: &'a [LocalStore],
     /// Whether existing files may be moved aside.
     pub force: bool,
+    /// Receives progress and results.
     pub output: &'a dyn RecoveryOutput,
 }
 
@@ -39,6 +42,7 @@ fn names(stores: impl IntoIterator<Item = LocalStore>) -> String {
 }
 
 impl RestoreRequest<'_> {
+    /// Checks the backup, and replaces the selected stores with its copies.
     pub fn run(&self) -> Result<(), RecoveryError> {
         let plan = self.plan();
         let mut replacement = Replacement::lock(self.settings, plan.clone())?;

@@ -10,6 +10,7 @@ use super::{RecoveryError, files_below, names_in};
 
 pub(super) const CONTROL_FILE: &str = "control.sqlite";
 
+/// A store that can be kept on this machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum LocalStore {
     #[value(alias = "queue")]
@@ -21,6 +22,7 @@ pub enum LocalStore {
 }
 
 impl LocalStore {
+    /// All kinds of local store.
     pub const ALL: [Self; 5] = [
         Self::Data,
         Self::Parking,
@@ -89,6 +91,7 @@ pub(super) struct StoreDirectory {
 }
 
 impl StoreDirectory {
+    /// Returns the locations of the configured local stores.
     pub fn all(settings: &Settings) -> Vec<Self> {
         LocalStore::ALL
             .into_iter()
@@ -108,6 +111,7 @@ impl StoreDirectory {
         files_below(&self.path, self.names()?)
     }
 
+    /// Returns whether the store already has files.
     pub fn has_contents(&self) -> Result<bool, RecoveryError> {
         let is_empty = |file: &PathBuf| {
             self.path

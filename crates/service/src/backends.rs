@@ -36,9 +36,13 @@ const IN_MEMORY: usize = 16_384;
 
 /// A claim store of any supported kind.
 pub enum AnyStore {
+    /// In the embedded database.
     Embedded(Arc<Embedded>),
+    /// In this process's memory.
     Memory(MemoryStore),
+    /// In a DynamoDB table.
     DynamoDb(DynamoStore),
+    /// On a Redis server or cluster.
     Redis(Box<RedisStore>),
 }
 
@@ -53,9 +57,12 @@ impl AnyStore {
 }
 
 /// A queue of any supported kind.
-pub(crate) enum AnyQueue {
+pub enum AnyQueue {
+    /// In the embedded database.
     Embedded(Arc<Embedded>),
+    /// In this process's memory.
     Memory(MemoryQueue),
+    /// In SQS.
     Sqs(Box<SqsQueue>),
 }
 
@@ -70,13 +77,17 @@ pub struct Backends {
 
 /// The reason why the claim store or the queue could not be opened.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum BackendOpenError {
+pub enum BackendOpenError {
+    /// The embedded database could not be opened.
     #[error(transparent)]
     Embedded(#[from] hookgate_embedded::DatabaseOpenError),
+    /// The Redis client could not be created.
     #[error(transparent)]
     Redis(#[from] hookgate_redis::RedisOpenError),
+    /// A secret for Redis could not be read.
     #[error("store.redis: {0}")]
     Secret(String),
+    /// The claim store cannot hold the queue.
     #[error(
         "the queue is configured to use the store's database, but this kind of store cannot hold a queue"
     )]
@@ -86,11 +97,12 @@ pub(crate) enum BackendOpenError {
 /// The results of inspecting the backends. Each finding is paired with the configuration section that it concerns.
 pub(crate) struct BackendFindings {
     pub(crate) findings: Vec<(&'static str, Finding)>,
-    pub queue: Option<QueueFacts>,
+    pub(crate) queue: Option<QueueFacts>,
 }
 
 /// A resource that [`Backends::create`] has created, or that already existed.
 pub enum CreatedResource {
+    /// The table of claims.
     Table,
     /// The queue and its dead-letter queue.
     Queues,
@@ -207,7 +219,7 @@ impl Backends {
     }
 
     /// Inspects the claim store and the queue concurrently.
-    pub async fn look(&self) -> BackendFindings {
+    pub(crate) async fn look(&self) -> BackendFindings {
         // These futures are large and run only about once a minute, so they are boxed.
         let (store, queue) = tokio::join!(
             Box::pin(self.store.inspect()),

@@ -27,7 +27,7 @@ use super::tls_sections::{Acme, Certificate, ClientCertificate};
 /// The root of the configuration file.
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub struct Config {
+pub(crate) struct Config {
     /// The listener that receives deliveries from providers.
     pub server: Server,
     /// The listener for health checks and metrics.
@@ -296,7 +296,7 @@ pub(crate) struct Tenant {
 /// A source is one tenant's endpoint for one provider.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub struct Source {
+pub(crate) struct Source {
     /// The plugin's name, as given in its manifest. Required.
     pub plugin: Option<String>,
     /// The secrets, by the names that the plugin uses for them. Each is a list of references to its active values:

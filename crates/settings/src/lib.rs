@@ -45,7 +45,7 @@ mod worker;
 use std::path::{Path, PathBuf};
 
 use aws_environment::AwsEnvironment;
-pub use file::{Config, Redelivery, Source};
+pub(crate) use file::{Config, Redelivery, Source};
 use hookgate_config::document::{Document, in_s3};
 pub use hookgate_config::problem;
 use hookgate_config::units;

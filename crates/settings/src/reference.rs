@@ -60,7 +60,7 @@ const INTRO: &str = "\
 # Configuration
 
 <!-- Generated from the comments in crates/settings/src and consumer/src/config. After changing them, run:
-     UPDATE=1 make test FILTER=config::reference -->
+     UPDATE=1 make test FILTER=reference:: -->
 
 Hookgate is configured with one TOML file, `hookgate.toml`. Unknown keys are errors. Durations and sizes are strings with a unit, such as
 `\"300s\"`, `\"5m\"`, `\"15days\"`, `\"512KiB\"` or `\"1MiB\"`. A bare number is an error. In a duration, `m` means minutes and `M` months;

@@ -17,7 +17,7 @@ fn labels(name: &str) -> CertificateLabels {
 }
 
 #[derive(Debug, Clone, Default)]
-pub(crate) struct CertificateMetrics {
+pub struct CertificateMetrics {
     expiry: Family<CertificateLabels, Gauge>,
     expiring: Family<CertificateLabels, Gauge>,
     failing: Family<CertificateLabels, Gauge>,

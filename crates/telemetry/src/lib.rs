@@ -80,7 +80,9 @@ pub struct Telemetry {
     consumers: consumers::ConsumerMetrics,
     history: RecorderMetrics,
     control: ControlMetrics,
+    /// The metrics of large and spilled events.
     pub payloads: payloads::PayloadMetrics,
+    /// The metrics of the listeners' certificates.
     pub certificates: certificates::CertificateMetrics,
     sources_unavailable: Gauge,
     sources_forgeable: Gauge,

@@ -5,7 +5,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::{Registry, Unit};
 
 #[derive(Debug, Clone, Default)]
-pub(crate) struct PayloadMetrics {
+pub struct PayloadMetrics {
     pub errors: Counter,
     pub large_events: Counter,
     pub spilled: Counter,

@@ -5,11 +5,11 @@
 //! | topic | file |
 //! |---|---|
 //! | the lease clock | `crates/process/src/clock.rs` |
-//! | definite and ambiguous failures, and the possible-duplicate flag | `src/pipeline/tests.rs` |
+//! | definite and ambiguous failures, and the possible-duplicate flag | `crates/ingest/src/pipeline/tests.rs` |
 //! | the records that a settle call can encounter | `contract/store.rs` |
-//! | the lease and takeover policy for each provider | `src/config/policy/tests.rs` |
-//! | event ids | `src/delivery/identity/tests.rs` |
-//! | the response to a duplicate | `src/outcome/tests.rs` |
+//! | the lease and takeover policy for each provider | `crates/settings/src/policy/tests.rs` |
+//! | event ids | `crates/backend/src/delivery/identity/tests.rs` |
+//! | the response to a duplicate | `crates/ingest/src/outcome/tests.rs` |
 //! | copies of an event sent to two instances | `chaos/stories.rs` |
 
 #![allow(clippy::unwrap_used, reason = "what fails here fails a test")]

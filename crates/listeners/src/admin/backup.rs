@@ -24,6 +24,7 @@ use tokio::task::spawn_blocking;
 use super::AdminHandler;
 use crate::activity::StreamedResponse;
 
+/// The admin route that streams a backup.
 pub const PATH: &str = "/backup";
 
 /// The media type of the stream. Its version must change whenever the encoding does.
@@ -61,6 +62,7 @@ pub struct BackupEndpoint {
 }
 
 impl BackupEndpoint {
+    /// Collects the stores that this process can copy.
     pub fn new(
         data: Option<Arc<Embedded>>,
         parking: Option<PathBuf>,

@@ -23,6 +23,7 @@ const SILENCE: Duration = Duration::from_secs(300);
 
 /// A response whose body is read as it arrives.
 pub struct Download {
+    /// The response's status and headers.
     pub head: Parts,
     body: Incoming,
     unread: Bytes,

@@ -8,7 +8,7 @@ const MAX_SEQUENCE: u64 = 1 << 53;
 
 /// A reason not to start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum StoreMismatch {
+pub enum StoreMismatch {
     QueueLost,
     ParkingLost,
     /// The parking store records another queue. Either of the two may be the wrong one.

@@ -32,19 +32,27 @@ pub(super) const QUEUE_MARKER: &str = "HAS-QUEUE";
 /// The reason why the stores do not belong together, or why their records cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum IdentityError {
+    /// The stores do not belong together.
     #[error("{message}")]
     Mismatch {
-        kind: StoreMismatch,
-        message: String,
+/// How they differ.
+kind: StoreMismatch,
+/// The explanation for the operator.
+message: String,
     },
+    /// The parking store did not respond in time.
     #[error("the parking store did not respond in time")]
     Timeout,
+    /// The parking store failed.
     #[error(transparent)]
     Parking(#[from] ParkingError),
+    /// The embedded queue could not be opened.
     #[error(transparent)]
     Queue(#[from] DatabaseOpenError),
+    /// The queue's sequence numbers could not be advanced.
     #[error("cannot advance the embedded queue's sequence numbers: {0}")]
     Sequence(#[from] StoreError),
+    /// A file or the runtime could not be used.
     #[error(transparent)]
     Io(#[from] io::Error),
 }
@@ -73,6 +81,7 @@ pub(super) fn block_on<T>(
 }
 
 impl StorePair {
+    /// Locates the configured stores without opening them.
     pub fn new(settings: &Settings, parking: ParkingSettings) -> Self {
         Self {
             queue: settings.embedded_queue().map(Path::to_owned),

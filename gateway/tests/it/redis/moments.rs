@@ -7,10 +7,10 @@ use crate::contract::fresh;
 /// The time that is substituted into the scripts, in milliseconds since the Unix epoch.
 const NOW: u64 = 1_900_000_000_500;
 
-const CLAIM: &str = include_str!("../../../src/store/redis/claim.lua");
-const SETTLE: &str = include_str!("../../../src/store/redis/settle.lua");
-const FORGET: &str = include_str!("../../../src/store/redis/forget.lua");
-const LOOK: &str = include_str!("../../../src/store/redis/look.lua");
+const CLAIM: &str = include_str!("../../../../crates/redis/src/claim.lua");
+const SETTLE: &str = include_str!("../../../../crates/redis/src/settle.lua");
+const FORGET: &str = include_str!("../../../../crates/redis/src/forget.lua");
+const LOOK: &str = include_str!("../../../../crates/redis/src/look.lua");
 
 /// Runs a script with the server time set to `now`, and returns the lines of its reply.
 fn run(script: &str, now: u64, key: &str, arguments: &[&str]) -> Vec<String> {
