@@ -47,7 +47,9 @@ pub(super) async fn watch_parking(parking: Arc<AnyParking>, telemetry: Arc<Telem
             let is_lost = found.id != first;
             match (telemetry.parking_lost.set(i64::from(is_lost)), is_lost) {
                 (0, true) => tracing::error!(target: "hookgate_consumer::worker", "{PARKING_LOST}"),
-                (1, false) => tracing::info!(target: "hookgate_consumer::worker", "the parking store was restored"),
+                (1, false) => {
+                    tracing::info!(target: "hookgate_consumer::worker", "the parking store was restored")
+                }
                 _ => {}
             }
         }

@@ -27,6 +27,7 @@ use hookgate_backend::store::{
     Settlement, StoreError, rules,
 };
 use hookgate_process::clock::SharedClock;
+
 use record::{Item, number, text};
 
 /// The maximum number of attempts to claim a record that keeps changing, after which the store reports that it is busy.

@@ -18,12 +18,13 @@ use std::time::Duration;
 
 use aws_config::SdkConfig;
 use aws_sdk_sqs::Client;
-use batch::{BatchSender, PendingMessage};
 use hookgate_aws::{AwsHttpClient, AwsSettings, CachingSigner, SkewMonitor};
 use hookgate_backend::delivery::Message;
 use hookgate_backend::queue::{EventQueue, QueueError, SendResult};
 use hookgate_process::clock::Deadline;
 use tokio::sync::{Semaphore, mpsc, oneshot};
+
+use batch::{BatchSender, PendingMessage};
 
 /// The maximum number of entries in a batch (SQS API reference, `SendMessageBatch`).
 const MAX_ENTRIES: usize = 10;

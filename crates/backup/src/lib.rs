@@ -32,20 +32,22 @@ pub enum BackupError {
     /// A file operation failed.
     #[error("cannot use {}: {reason}", path.display())]
     File {
-/// The file or directory.
-path: PathBuf,
-/// The system's error.
-reason: io::Error },
+        /// The file or directory.
+        path: PathBuf,
+        /// The system's error.
+        reason: io::Error,
+    },
     /// A store cannot be read.
     #[error(
         "cannot read {}: {reason}\nhint: run the command as the gateway's user, or use `--admin`",
         path.display()
     )]
     Source {
-/// The store's path.
-path: PathBuf,
-/// The system's error.
-reason: io::Error },
+        /// The store's path.
+        path: PathBuf,
+        /// The system's error.
+        reason: io::Error,
+    },
     /// The running process does not have this store open.
     #[error(
         "the process at that address does not have the {0} store open, so the backup would be incomplete\n\
@@ -60,20 +62,22 @@ reason: io::Error },
         path.display()
     )]
     InUse {
-/// The store's path.
-path: PathBuf,
-/// Why that process sent no copy.
-cause: String },
+        /// The store's path.
+        path: PathBuf,
+        /// Why that process sent no copy.
+        cause: String,
+    },
     /// The data is from another release.
     #[error(
         "this release does not know the {kind} `{name}`\n\
          hint: use the release of `hookgate` that last wrote the data"
     )]
     Unknown {
-/// The kind of the unknown item.
-kind: &'static str,
-/// Its name.
-name: String },
+        /// The kind of the unknown item.
+        kind: &'static str,
+        /// Its name.
+        name: String,
+    },
     /// The stream ended early.
     #[error(
         "the transfer was interrupted: {0}\nhint: check whether the gateway has stopped, and try again"
@@ -92,10 +96,11 @@ name: String },
         "the copy of the {store} store failed its check: {reason}\nhint: if the store is damaged, stop Hookgate and run `hookgate repair`"
     )]
     Check {
-/// The store's name.
-store: &'static str,
-/// What the check found.
-reason: String },
+        /// The store's name.
+        store: &'static str,
+        /// What the check found.
+        reason: String,
+    },
     /// The history could not be copied.
     #[error("the backup has the other stores, but the history could not be copied: {0}")]
     History(hookgate_history::HistoryError),

@@ -21,14 +21,15 @@ use hookgate_backend::queue::consume::{
 };
 use hookgate_backend::queue::{LimitsStatus, QueueDepth, TenantId};
 use hookgate_process::clock::millis;
-use map::SequenceMap;
-pub(super) use map::split;
-pub(super) use message::{IndexEntry, MessageState};
-use queue::QueueIndex;
 
 use super::retention::RetentionClock;
 use super::storage::checkpoint::QueuedMessages;
 use super::storage::entry::{Location, MessageHeader, ReceiveState};
+use map::SequenceMap;
+use queue::QueueIndex;
+
+pub(super) use map::split;
+pub(super) use message::{IndexEntry, MessageState};
 
 /// The size of the dead letters after which a receive selects no more messages, because its commit must copy them.
 const MAX_MOVED: u64 = 4 << 20;

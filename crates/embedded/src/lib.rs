@@ -43,10 +43,6 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
-use consume::SharedQueues;
-pub use error::DatabaseOpenError;
-use file::DataDirectory;
-pub use file::{needs_migration, try_directory};
 use hookgate_backend::delivery::{EventKey, Message};
 use hookgate_backend::inspect::{Inspect, Inspection, QueueFacts};
 use hookgate_backend::queue::consume::QueuePolicy;
@@ -57,14 +53,20 @@ use hookgate_backend::store::{
 };
 use hookgate_backend::{AcceptRequest, AcceptResult, AtomicAccept};
 use hookgate_process::clock::{Deadline, SharedClock, millis};
+use tokio::sync::{mpsc, oneshot};
+
+use consume::SharedQueues;
+use file::DataDirectory;
 use processing::InFlightClaims;
 use record::{RecordError, claim_key, decode_claim};
 use redrive::MoveTasks;
 use reserve::{DiskReserve, lacks_room};
-pub use sequence::last_sequence;
 use storage::database::Database;
-use tokio::sync::{mpsc, oneshot};
 use writer::{Writer, WriterContext};
+
+pub use error::DatabaseOpenError;
+pub use file::{needs_migration, try_directory};
+pub use sequence::last_sequence;
 
 const LOG_TARGET: &str = "hookgate::embedded";
 

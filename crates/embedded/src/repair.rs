@@ -9,10 +9,6 @@ use std::fs::{self, File};
 use std::io::ErrorKind;
 use std::path::Path;
 
-pub use scan::read_or_zero;
-use scan::{FilePart, scan};
-use survey::LogSurvey;
-
 use super::error::DatabaseOpenError;
 use super::file::{Format, IDENTITY, LOG, MARKER, MIGRATING};
 use super::format1::DATABASE;
@@ -27,6 +23,10 @@ use super::storage::layout::{DataFile, Layout};
 use super::storage::log::Log;
 use super::storage::records::file::visit_block;
 use super::storage::records::record::{EncodedRecord, Record};
+use scan::{FilePart, scan};
+use survey::LogSurvey;
+
+pub use scan::read_or_zero;
 
 /// The names in a data directory that belong to the database. Other stores may be beside them.
 pub const NAMES: [&str; 6] = [LOG, MARKER, MARK, DATABASE, MIGRATING, IDENTITY];

@@ -9,16 +9,17 @@ use hookgate_backend::queue::QueueError;
 use super::Embedded;
 use super::error::DatabaseOpenError;
 use super::file::{DataDirectory, Format, MARKER};
+use super::sequence::MARK;
+use super::storage::records::record::RecordKind;
+
 pub use super::file::{IDENTITY, LOG};
 pub use super::format1::{
     CLAIMS, DATABASE, DEAD, EXPIRY, MESSAGES, NUMBERS, RECEIVED, SENT, SENT_ORDER,
 };
 pub use super::lock::DirectoryLock;
-use super::sequence::MARK;
 pub use super::storage::checkpoint::CHECKPOINT;
 pub use super::storage::database::FileSnapshot;
 pub use super::storage::layout::DataFile;
-use super::storage::records::record::RecordKind;
 
 impl Embedded {
     /// Takes a snapshot of all committed data. This function may block.

@@ -19,7 +19,6 @@ use std::time::{Duration, Instant};
 use hookgate_backend::failpoint;
 use hookgate_backend::store::StoreError;
 use hookgate_process::clock::{Deadline, SharedClock};
-use space::Maintenance;
 use tokio::sync::mpsc::{self, error::TryRecvError};
 
 use super::batch::WriteBatch;
@@ -32,6 +31,7 @@ use super::reserve::{DiskReserve, lacks_room};
 use super::sequence::SequenceFile;
 use super::storage::log::Log;
 use super::{SharedDatabase, WriteOperation, WriteRequest, WriteResult};
+use space::Maintenance;
 
 const LOG_TARGET: &str = "hookgate::embedded::writer";
 

@@ -18,11 +18,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use depth::DepthGate;
 use hookgate_backend::delivery::Name;
 use hookgate_backend::queue::{QueueDepth, QueueError, TenantId};
 use hookgate_process::clock::SharedClock;
 use hookgate_telemetry::SharedTelemetry;
+
+use depth::DepthGate;
 use shares::FairShares;
 
 const LOG_TARGET: &str = "hookgate::pressure";

@@ -18,12 +18,13 @@ use governor::{DefaultDirectRateLimiter, Quota, RateLimiter};
 use hookgate_backend::delivery::Delivery;
 use hookgate_history::{DeliveryRecord, Recorder};
 use hookgate_process::log::LogContext;
-pub use request::RedactedRequest;
 use serde::Serialize;
 use uuid::Uuid;
 
 use crate::outcome::Outcome;
 use crate::tenants::Source;
+
+pub use request::RedactedRequest;
 
 /// The maximum number of records per source. Requests that match no source count as one source.
 const OF_ONE: usize = 50;

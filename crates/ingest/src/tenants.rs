@@ -18,12 +18,13 @@ use hookgate_plugin_host::{Plugin, SourceSetup};
 use hookgate_telemetry::SourceMetrics;
 use hookgate_tls::ClientCertificateRule;
 use http::HeaderName;
-pub use quota::{RateLimit, TenantLimits, TenantQuota};
-pub use rejections::RejectionRate;
 use rpds::HashTrieMapSync;
 use serde::Deserialize;
 
 use crate::sender::AddressRanges;
+
+pub use quota::{RateLimit, TenantLimits, TenantQuota};
+pub use rejections::RejectionRate;
 
 /// All sources, indexed by tenant name and source name.
 #[derive(Default)]

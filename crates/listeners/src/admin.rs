@@ -16,9 +16,7 @@ use std::convert::Infallible;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use backup::BackupEndpoint;
 use bytes::Bytes;
-use events::EventQuery;
 use hookgate_backend::Backend;
 use hookgate_backend::queue::Browse;
 use hookgate_backend::store::ClaimStore as _;
@@ -32,7 +30,6 @@ use http_body_util::Full;
 use http_body_util::combinators::UnsyncBoxBody;
 use hyper::body::{Body, Incoming};
 use percent_encoding::percent_decode_str;
-use query::Query;
 use serde_json::{Value, json};
 use tokio::time::timeout;
 use uuid::Uuid;
@@ -40,6 +37,9 @@ use uuid::Uuid;
 use super::objects::ObjectServer;
 use super::{ConnectionInfo, RequestHandler, closing};
 use crate::readiness::Readiness;
+use backup::BackupEndpoint;
+use events::EventQuery;
+use query::Query;
 
 /// The header that a `POST` to `/claims/KEY` must have to make the gateway forget the claim.
 pub const FORGET_HEADER: &str = "hookgate-forget";
@@ -78,7 +78,7 @@ impl<B: Backend> AdminHandler<B> {
     /// Creates the admin handler for a gateway.
     pub fn new(gateway: Arc<Gateway<B>>, readiness: Arc<Readiness>, access: AdminAccess) -> Self {
         Self {
-            objects: ObjectServer::new(gateway.payloads.clone()),
+            objects: ObjectServer::new(gateway.messages.payloads.clone()),
             gateway,
             readiness,
             access,
@@ -189,7 +189,7 @@ impl<B: Backend> AdminHandler<B> {
 
     fn rejects(&self, query: Query<'_>) -> Response<Full<Bytes>> {
         let tenants = self.gateway.tenants.load();
-        let (status, page) = rejects::list(&self.gateway.rejects, &tenants, query);
+        let (status, page) = rejects::list(&self.gateway.log.rejects, &tenants, query);
         reply(status, &page)
     }
 
@@ -345,7 +345,7 @@ impl<B: Backend> AdminHandler<B> {
             "/rejects" => self.blocking(request.uri(), Self::rejects).await,
             path => match path.strip_prefix("/rejects/") {
                 Some(delivery) => {
-                    let (status, found) = rejects::show(&self.gateway.rejects, delivery);
+                    let (status, found) = rejects::show(&self.gateway.log.rejects, delivery);
                     reply(status, &found)
                 }
                 None => admin::not_found(),

@@ -9,7 +9,6 @@ mod senders;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use early_reject::EarlyReject;
 use hookgate_backend::Backend;
 use hookgate_backend::delivery::{Delivery, Name};
 use hookgate_backend::failpoint;
@@ -24,12 +23,13 @@ use hookgate_trace::{Span, Trace};
 use http::request::Parts;
 use http::{Method, Request, Response};
 use hyper::body::{Body, Incoming};
-use large::{BufferPool, ReadPacer};
 use tokio::time::Instant;
 
 use super::budget::{BudgetShare, MemoryBudget};
 use super::response_body::{ResponseBody, response};
 use super::{ConnectionInfo, ConnectionLimits, RequestHandler, closing};
+use early_reject::EarlyReject;
+use large::{BufferPool, ReadPacer};
 
 const LOG_TARGET: &str = "hookgate::http::ingress";
 
@@ -310,7 +310,7 @@ impl<B: Backend> RequestHandler for Ingress<B> {
     }
 
     fn max_waiting_streams(&self) -> u32 {
-        if self.gateway.payloads.is_some() {
+        if self.gateway.messages.payloads.is_some() {
             64
         } else {
             1

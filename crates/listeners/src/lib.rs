@@ -24,10 +24,6 @@ use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::time::Duration;
 
-use activity::{
-    CloseReason, ConnectionActivity, ConnectionRegistry, StreamedResponse, WatchedStream,
-};
-pub use connection::ConnectionInfo;
 use hookgate_ingest::sender::TrustedProxies;
 use hookgate_ingest::sender::proxy_protocol::{self, ProxyHeaderError};
 use hookgate_telemetry::SharedTelemetry;
@@ -38,12 +34,18 @@ use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::graceful::GracefulConnection;
-pub use ingress::{Ingress, route};
-use peers::{PeerConnections, PeerSlot};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::{sleep, timeout};
+
+use activity::{
+    CloseReason, ConnectionActivity, ConnectionRegistry, StreamedResponse, WatchedStream,
+};
+use peers::{PeerConnections, PeerSlot};
+
+pub use connection::ConnectionInfo;
+pub use ingress::{Ingress, route};
 
 const LOG_TARGET: &str = "hookgate::http";
 

@@ -17,7 +17,6 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
-use error::SqsError;
 use hookgate_backend::queue::consume::Consume;
 use hookgate_payloads::PayloadStore;
 use hookgate_process::clock::SharedClock;
@@ -27,17 +26,19 @@ use http::request::Parts;
 use http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
 use hyper::body::{Body as _, Incoming};
-use operations::SqsCall;
-pub use operations::queue_url;
 use serde_json::Value;
-use signature::Signer;
-pub use signature::{AccessKeys, key_id};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use super::objects::{ObjectServer, s3_error};
 use super::{ConnectionInfo, RequestHandler, closing};
+use error::SqsError;
+use operations::SqsCall;
+use signature::Signer;
+
+pub use operations::queue_url;
+pub use signature::{AccessKeys, key_id};
 
 const LOG_TARGET: &str = "hookgate::http::sqs";
 

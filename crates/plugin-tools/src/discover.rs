@@ -8,12 +8,13 @@
 mod captured;
 mod preset;
 
-pub use captured::{CapturedError, CapturedRequest};
 use hookgate_plugin_host::crypto::{self, Hash, Key, Mac, MessagePart};
 use hookgate_plugin_host::encoding::Encoding;
-pub use preset::write;
 
 use super::SECRET_FORMS;
+
+pub use captured::{CapturedError, CapturedRequest};
+pub use preset::write;
 
 /// Separators that providers put between the parts of a signed message.
 const BETWEEN: [&str; 10] = [".", "", ":", "\n", "|", "-", "_", "+", ",", "&"];

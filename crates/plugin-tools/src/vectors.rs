@@ -14,14 +14,16 @@ mod setup;
 
 use std::sync::Arc;
 
+use hookgate_backend::delivery::Delivery;
+use hookgate_plugin_host::{Plugin, SourceSetup};
+
 use compare::{describe, hold_to_tolerance, objection};
+use setup::{any_setup, delivery, setup};
+
 pub use explain::explain;
 pub use files::{VectorsError, files, read, read_options};
 pub use format::{ConfiguredSource, Expectation, OptionsFile, RecordedTarget, Vector, VectorKind};
-use hookgate_backend::delivery::Delivery;
-use hookgate_plugin_host::{Plugin, SourceSetup};
 pub use report::{VectorReport, VectorResult};
-use setup::{any_setup, delivery, setup};
 
 /// Runs the vectors whose scheme the plugin's manifest lists, each against a separate source.
 pub fn run(plugin: &dyn Plugin, vectors: &[Vector], presets: &OptionsFile) -> VectorReport {

@@ -13,10 +13,11 @@ use std::sync::Arc;
 use data_encoding::HEXLOWER;
 use hookgate_plugin_host::file::{is_component, is_preset, read};
 use hookgate_plugin_host::preset::Preset;
-pub use hookgate_plugin_host::preset::PresetError;
 use hookgate_plugin_host::{Manifest, Plugin, Sandbox, SandboxError, WasmPlugin, crypto};
 
 use super::shipped::{self, ShippedProvider};
+
+pub use hookgate_plugin_host::preset::PresetError;
 
 /// The SHA-256 digest of a file.
 pub type FileDigest = [u8; 32];

@@ -26,10 +26,11 @@ pub enum RecoveryError {
         path.display()
     )]
     File {
-/// The file or directory.
-path: PathBuf,
-/// The system's error.
-reason: io::Error },
+        /// The file or directory.
+        path: PathBuf,
+        /// The system's error.
+        reason: io::Error,
+    },
     /// Another process has locked this store.
     #[error("{} is open in another process\nhint: stop Hookgate first", _0.display())]
     InUse(PathBuf),
@@ -39,10 +40,11 @@ reason: io::Error },
         directory.display()
     )]
     Unfinished {
-/// Its command.
-command: String,
-/// The store's directory.
-directory: PathBuf },
+        /// Its command.
+        command: String,
+        /// The store's directory.
+        directory: PathBuf,
+    },
     /// This command was interrupted before it replaced a store.
     #[error(
         "`hookgate {0}` was interrupted before it replaced any store\n\
@@ -72,10 +74,10 @@ directory: PathBuf },
     /// A selected store cannot be restored.
     #[error("cannot restore `{store}`, because {reason}\nhint: leave it out of `--only`")]
     Unavailable {
-/// The store's name.
-store: &'static str,
-/// What prevents it.
-reason: &'static str,
+        /// The store's name.
+        store: &'static str,
+        /// What prevents it.
+        reason: &'static str,
     },
     /// A store in the backup is damaged.
     #[error(
@@ -84,10 +86,11 @@ reason: &'static str,
          and run `hookgate repair`"
     )]
     DamagedBackup {
-/// The store's name.
-store: &'static str,
-/// What the check found.
-reason: String },
+        /// The store's name.
+        store: &'static str,
+        /// What the check found.
+        reason: String,
+    },
     /// Some stores already have files. Holds their names, and the suggested value of `--only`.
     #[error(
         "these stores already have files: {0}\n\
@@ -100,10 +103,11 @@ reason: String },
          hint: nothing was changed; put back the key from the time of the backup, or restore the other stores with `--only`"
     )]
     MissingKey {
-/// The key's id.
-id: String,
-/// The configured locations of keys.
-references: String },
+        /// The key's id.
+        id: String,
+        /// The configured locations of keys.
+        references: String,
+    },
     /// Nothing can be saved from this store.
     #[error(
         "nothing can be saved from this store\n\

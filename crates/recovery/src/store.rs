@@ -13,11 +13,20 @@ pub(super) const CONTROL_FILE: &str = "control.sqlite";
 /// A store that can be kept on this machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum LocalStore {
-    #[value(alias = "queue")]
+    /// The embedded queue and claims.
+    #[value(alias = "queue", help = None)]
     Data,
+    /// The parked events.
+    #[value(help = None)]
     Parking,
+    /// The large bodies and the spill.
+    #[value(help = None)]
     Payloads,
+    /// The records of past deliveries.
+    #[value(help = None)]
     History,
+    /// The tenants and tokens of the management API.
+    #[value(help = None)]
     Control,
 }
 

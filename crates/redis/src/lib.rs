@@ -28,10 +28,6 @@ mod settings;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cluster::Cluster;
-use connect::{ConnectOptions, ServerAddress, ServerTarget};
-use connection::{RedisReply, RedisRequest, ReplicaWait};
-use error::{CallError, CallErrorKind};
 use hookgate_backend::inspect::{Finding, FindingSeverity, Inspect, Inspection};
 use hookgate_backend::store::{
     Claim, ClaimRequest, ClaimResult, ClaimStore, ClaimToken, ContentDigests, IMPOSSIBLE_LEASE,
@@ -39,10 +35,16 @@ use hookgate_backend::store::{
 };
 use hookgate_process::clock::skew::ClockSkew;
 use hookgate_process::clock::{Clock as _, SystemClock, millis};
+use redis::{Cmd, Value};
+
+use cluster::Cluster;
+use connect::{ConnectOptions, ServerAddress, ServerTarget};
+use connection::{RedisReply, RedisRequest, ReplicaWait};
+use error::{CallError, CallErrorKind};
 use inspect::ServerInfo;
 use node::Node;
 use record::UnexpectedReply;
-use redis::{Cmd, Value};
+
 pub use settings::{Password, RedisOpenError, RedisSettings, RedisTimeouts};
 
 const LOG_TARGET: &str = "hookgate::store::redis";

@@ -18,14 +18,14 @@ use hookgate_plugin_host::Sandbox;
 use hookgate_process::clock::{Clock as _, SystemClock};
 use hookgate_settings::{Role, Severity};
 use hookgate_telemetry::target;
-use host::TenantHost;
-use records::ControlRecords;
 use tokio::runtime::Runtime;
 use tokio::time::sleep;
 
 use super::backends::Backends;
 use super::worker::WorkerHost;
 use super::{ActiveConfig, ServiceError};
+use host::TenantHost;
+use records::ControlRecords;
 
 /// The interval at which problems are reported and deletions are continued.
 const TICK: Duration = Duration::from_secs(1);
@@ -167,6 +167,7 @@ impl ApiService {
         // The history is usually in the same database, where new tables would make a restore fail.
         let is_shared = settings.api.as_ref().is_some_and(|api| api.is_shared);
         gateway
+            .log
             .history
             .await_restore(is_shared && self.follower.is_unreachable());
     }

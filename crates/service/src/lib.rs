@@ -30,15 +30,9 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::ApiService;
-pub use api::records::expected_control_store;
 use arc_swap::ArcSwap;
-use backends::{BackendFindings, Backends};
-use certificates::Certificates;
-pub use check::{CheckScope, check, check_role};
-use consumers::ConsumerListenerConfig;
 use hookgate_consumer::hosted::ParkingHandle;
-use hookgate_ingest::pipeline::Gateway;
+use hookgate_ingest::pipeline::{Gateway, GatewayBuilder};
 use hookgate_ingest::tenants::Tenants;
 use hookgate_listeners::readiness::Readiness;
 use hookgate_payloads::PayloadStore;
@@ -52,11 +46,19 @@ use hookgate_settings::aws_environment::AwsEnvironment;
 use hookgate_settings::s3_cache::LastGoodCopy;
 use hookgate_settings::{LoadedConfig, Problems, Role, Severity, WorkerParts};
 use hookgate_telemetry::{SharedTelemetry, Telemetry, target};
+use tokio::runtime::Runtime;
+
+use api::ApiService;
+use backends::{BackendFindings, Backends};
+use certificates::Certificates;
+use consumers::ConsumerListenerConfig;
 use reload::Reloader;
 use start::{GatewayParts, ProblemPolicy, StartInputs, StartStage};
 use stores::{StoreGuard, StorePair};
-use tokio::runtime::Runtime;
 use worker::WorkerHost;
+
+pub use api::records::expected_control_store;
+pub use check::{CheckScope, check, check_role};
 
 /// How long shutdown waits for files that are still being read or compiled, so that a hung disk cannot prevent the
 /// exit.
@@ -257,7 +259,7 @@ async fn open_backends(
 /// store of workers in other processes.
 fn open_worker(
     parts: Option<WorkerParts>,
-    gateway: &Gateway<Backends>,
+    gateway: &GatewayBuilder<Backends>,
     pair: Option<StorePair>,
     shared: Option<ParkingHandle>,
     runtime: &Runtime,
@@ -267,7 +269,7 @@ fn open_worker(
     let worker = WorkerHost::new(
         embedded,
         stores,
-        gateway.history.clone(),
+        gateway.log.history.clone(),
         runtime.handle().clone(),
     );
     match parts {
@@ -280,7 +282,7 @@ fn open_worker(
 }
 
 /// Applies the settings of the payload store and backpressure to a new gateway.
-fn configure(gateway: &mut Gateway<Backends>, loaded: &LoadedConfig) {
+fn configure(gateway: &mut GatewayBuilder<Backends>, loaded: &LoadedConfig) {
     let settings = &loaded.settings;
     for problem in stores::prepare_directories(settings) {
         tracing::warn!(target: target::SERVE, hint = problem.hint.as_deref(), "{problem}");
@@ -335,7 +337,12 @@ impl Service {
             .build();
         let runtime = runtime.map_err(|error| ServiceError::because(&error))?;
         let (backends, look) = runtime.block_on(open_backends(&parts.loaded, &fetched, &clock))?;
-        let mut gateway = Gateway::new(backends, clock, telemetry, settings.timing.clone());
+        let mut gateway = GatewayBuilder::new(
+            Arc::new(backends),
+            clock,
+            telemetry,
+            settings.timing.clone(),
+        );
         let proxy = settings.secrets_at.proxy.clone();
         let remote_parking = parking
             .map(|parking| runtime.block_on(Box::pin(ParkingHandle::open(&parking?, proxy))));
@@ -343,8 +350,8 @@ impl Service {
         let shared = remote_parking.clone().unwrap_or_default();
         let worker = open_worker(parts.worker, &gateway, pair, shared, &runtime)?;
         configure(&mut gateway, &parts.loaded);
+        let gateway = Arc::new(gateway.build());
         gateway.tenants.store(Arc::new(tenants));
-        let gateway = Arc::new(gateway);
         let live = Arc::new(ArcSwap::from_pointee(ActiveConfig {
             loaded: parts.loaded,
             registry: parts.registry,
@@ -364,7 +371,7 @@ impl Service {
             api.report(&gateway, &readiness);
         }
         // The report has decided whether the history may be created.
-        history::configure(&gateway.history, &live.load().loaded, &fetched);
+        history::configure(&gateway.log.history, &live.load().loaded, &fetched);
         let reload = Reloader::new(
             file,
             fetched,

@@ -93,7 +93,7 @@ impl Monitor {
                 claims_live: retention::follows_unknown(&settings.backend.queue),
             }
         };
-        gateway.queue_limits.store(Arc::new(limits));
+        gateway.messages.queue_limits.store(Arc::new(limits));
         Self {
             live,
             gateway,
@@ -112,7 +112,7 @@ impl Monitor {
                 retention: Some(facts.retention),
                 claims_live: retention::follows(facts.retention),
             };
-            self.gateway.queue_limits.store(Arc::new(limits));
+            self.gateway.messages.queue_limits.store(Arc::new(limits));
             let (problems, lacks) = self.live.load().loaded.outlives(facts.retention);
             self.gateway.telemetry.claim_ttl_missing(lacks);
             for problem in problems.iter() {
@@ -143,6 +143,7 @@ impl Monitor {
     fn tell_readiness(&self) {
         let skewed = self.skewed();
         self.gateway
+            .authenticator
             .clock_is_wrong
             .store(!skewed.is_empty(), Ordering::Relaxed);
         let spills = || {

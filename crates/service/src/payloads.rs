@@ -28,6 +28,7 @@ pub(super) async fn start(gateway: &Arc<Gateway<Backends>>, settings: &Settings)
     let mut tasks: JoinSet<()> = Arc::clone(gateway).open_spill().await.into_iter().collect();
     tasks.extend(collector.map(BodyCollector::run));
     if let Some(directory) = gateway
+        .messages
         .payloads
         .as_ref()
         .and_then(|store| store.location().directory())
@@ -51,7 +52,7 @@ fn clean_up(gateway: &Gateway<Backends>, directory: &Directory) -> std::io::Resu
         |ms| UNIX_EPOCH + Duration::from_millis(ms),
         gateway.clock.wall_ms(),
     );
-    let retention = gateway.queue_limits.load().retention;
+    let retention = gateway.messages.queue_limits.load().retention;
     // The embedded queue's retention does not run while the gateway is stopped, or before the first consumer.
     let earliest = LazyCell::new(|| {
         gateway

@@ -1,6 +1,7 @@
 //! Sets the process's resource limits for core dumps and open files.
 
 use hookgate_telemetry::target;
+
 #[cfg(target_os = "linux")]
 use rustix::process::{DumpableBehavior, set_dumpable_behavior};
 use rustix::process::{Resource, Rlimit, setrlimit};

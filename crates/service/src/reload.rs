@@ -26,7 +26,6 @@ use hookgate_settings::aws_environment::AwsEnvironment;
 use hookgate_settings::secret::SecretRef;
 use hookgate_settings::{LoadedConfig, Settings};
 use hookgate_telemetry::target;
-use remote::AwsRefresher;
 use tokio::signal::unix::Signal;
 use tokio::task::{JoinError, spawn_blocking};
 use tokio::time::Instant;
@@ -39,6 +38,7 @@ use super::compilers::compile;
 use super::start::{self, StartInputs};
 use super::worker::WorkerHost;
 use super::{ActiveConfig, history};
+use remote::AwsRefresher;
 
 /// The interval between attempts to fetch secrets while the gateway is not ready because they are missing.
 const STARTING: Duration = Duration::from_secs(2);
@@ -314,7 +314,7 @@ impl Reloader {
         let parts = start::assemble_from(loaded, &given, fetched, &mut change)?;
         self.certificates.check_added(&parts.certificates)?;
         change::judge_routes(&parts.loaded, &old.loaded, change.object.as_deref())?;
-        if let Some(retention) = self.gateway.queue_limits.load().retention {
+        if let Some(retention) = self.gateway.messages.queue_limits.load().retention {
             let (short, _) = parts.loaded.outlives(retention);
             if short.has_errors() {
                 return Err(short.to_string());
@@ -327,7 +327,7 @@ impl Reloader {
         if let Some(worker) = parts.worker {
             self.worker.apply(worker)?;
         }
-        history::configure(&self.gateway.history, &parts.loaded, fetched);
+        history::configure(&self.gateway.log.history, &parts.loaded, fetched);
         for problem in change.warnings.iter() {
             tracing::warn!(target: target::RELOAD, "{problem}");
         }

@@ -67,7 +67,7 @@ impl Service {
             .open(
                 self.certificates.of(TlsListener::Queue),
                 consumed,
-                self.gateway.payloads.clone(),
+                self.gateway.messages.payloads.clone(),
                 clock,
                 telemetry,
             )
@@ -76,8 +76,8 @@ impl Service {
         let api = self.listen_for_api(&settings, ingress.as_ref()).await?;
         let hangup = signal(SignalKind::hangup()).map_err(|error| ServiceError::because(&error))?;
         let signals = StopSignals::new().map_err(|error| ServiceError::because(&error))?;
-        if let Some(store) = self.gateway.payloads.clone() {
-            tokio::spawn(self.gateway.history.clone().copy_large_bodies(store));
+        if let Some(store) = self.gateway.messages.payloads.clone() {
+            tokio::spawn(self.gateway.log.history.clone().copy_large_bodies(store));
         }
         self.worker.start(
             admin
@@ -237,7 +237,7 @@ impl Service {
             drop(payload_tasks);
             let is_settled = self.gateway.drain(DRAIN).await;
             self.worker.stop().await;
-            self.gateway.history.close().await;
+            self.gateway.log.history.close().await;
             is_settled
         };
         let drained = tokio::select! {

@@ -12,13 +12,14 @@ mod directories;
 mod guard;
 mod pair;
 
-pub use accept::{accept_parking_loss, accept_queue_loss};
-pub(super) use guard::StoreGuard;
 use hookgate_embedded::identity::QueueIdentity;
 use hookgate_settings::problem::KeyPath;
 use hookgate_settings::secret::Environment;
 use hookgate_settings::settings::WorkerQueue;
 use hookgate_settings::{Problem, Role, Settings};
+
+pub use accept::{accept_parking_loss, accept_queue_loss};
+pub(super) use guard::StoreGuard;
 pub use pair::{IdentityError, StorePair};
 
 /// Warns of each store on this machine that the other processes of a shared queue would need too.

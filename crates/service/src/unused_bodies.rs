@@ -44,14 +44,14 @@ impl BodyCollector {
     ) -> Option<Self> {
         let collector = Self {
             queue: gateway.backend.consumed()?,
-            directory: Directory::new(gateway.payloads.as_ref()?.location().directory()?),
+            directory: Directory::new(gateway.messages.payloads.as_ref()?.location().directory()?),
             gateway: Arc::clone(gateway),
             keeps_unfetched: has_consumer_listener,
             uploaded: HashSet::new(),
             scan: PointerScan::default(),
             unused: HashSet::new(),
         };
-        gateway.uploads.take_finished();
+        gateway.messages.uploads.take_finished();
         Some(collector)
     }
 
@@ -74,7 +74,7 @@ impl BodyCollector {
 
     /// Follows the path of a reference, from the upload through the queue to the history, so that none is missed as it moves.
     fn pass(&mut self) -> Result<(), Box<dyn Error>> {
-        let uploads = &self.gateway.uploads;
+        let uploads = &self.gateway.messages.uploads;
         let mut uploaded = std::mem::take(&mut self.uploaded);
         uploaded.extend(uploads.take_finished());
         let mut bodies = self.directory.unshared_bodies()?;
@@ -94,7 +94,7 @@ impl BodyCollector {
         let Some(mut used) = self.scan.update(&self.queue)? else {
             return Ok(());
         };
-        used.extend(self.gateway.history.pending_bodies());
+        used.extend(self.gateway.log.history.pending_bodies());
         bodies.retain(|body| {
             !used.contains(&body.sha256) && uploads.unless_recent(&body.sha256, || ()).is_some()
         });

@@ -9,7 +9,6 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
-use broker::LocalBroker;
 use hookgate_backend::queue::consume::QueueId;
 use hookgate_backend::queue::{Browse, LimitsStatus};
 use hookgate_consumer::hosted::{
@@ -25,6 +24,7 @@ use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
 use super::stores::StoreGuard;
+use broker::LocalBroker;
 
 /// The place of the worker in a process, whether or not the configuration has one yet.
 pub(super) struct WorkerHost {

@@ -44,14 +44,16 @@ mod worker;
 
 use std::path::{Path, PathBuf};
 
-use aws_environment::AwsEnvironment;
-pub(crate) use file::{Config, Redelivery, Source};
 use hookgate_config::document::{Document, in_s3};
-pub use hookgate_config::problem;
 use hookgate_config::units;
+
+use aws_environment::AwsEnvironment;
+use secret::{Environment, SecretRefs};
+
+pub(crate) use file::{Config, Redelivery, Source};
+pub use hookgate_config::problem;
 pub use policy::rule;
 pub use problem::{Problem, Problems, Severity};
-use secret::{Environment, SecretRefs};
 pub use settings::{Role, Settings};
 pub use worker::WorkerParts;
 

@@ -1,9 +1,10 @@
 //! Re-exports the types of [`hookgate_config::secret`], and reads Redis passwords.
 
+use hookgate_redis::Password;
+
 pub use hookgate_config::secret::{
     Environment, ProcessEnvironment, SecretRef, SecretRefs, SecretValue,
 };
-use hookgate_redis::Password;
 
 const LOG_TARGET: &str = "hookgate::config::secret";
 

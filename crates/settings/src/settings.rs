@@ -32,11 +32,12 @@ use hookgate_tls::acme::AcmeSettings;
 use super::api::ApiSettings;
 use super::listen::ConsumerSettings;
 use super::problem::KeyPath;
-pub use super::queue::{QUEUE_LISTEN, QueueSettings};
 use super::secret::{SecretMap, SecretRef};
 use super::senders::SenderSettings;
-pub use super::store::{RedisServers, StoreSettings};
 use super::tls::{CertificateSettings, TlsListener};
+
+pub use super::queue::{QUEUE_LISTEN, QueueSettings};
+pub use super::store::{RedisServers, StoreSettings};
 
 /// The default for a signature's `max_age` and `max_future`.
 pub(super) const TOLERANCE: Duration = Duration::from_mins(5);

@@ -24,16 +24,17 @@ use hookgate_plugin_host::keys::{HostPattern, KeyCache, RemoteKeys};
 use hookgate_plugin_host::manifest::{Evidence, OptionSpec, SecretKind, SecretSpec};
 use hookgate_plugin_host::{Manifest, Plugin, SourceSetup};
 use hookgate_telemetry::Telemetry;
-pub use plugins::PluginCatalog;
-pub use previous::PreviousSources;
-use secrets::SourceSecrets;
-use trials::PassedTrials;
 
 use super::LoadedConfig;
 use super::policy::{self, ProviderFacts};
 use super::problem::{KeyPath, Problem, Problems, Severity, nearest};
 use super::secret::Environment;
 use super::settings::{Settings, SourceSettings};
+use secrets::SourceSecrets;
+use trials::PassedTrials;
+
+pub use plugins::PluginCatalog;
+pub use previous::PreviousSources;
 
 impl LoadedConfig {
     /// Builds the snapshot of all sources and returns it with their problems. A source with an error is marked

@@ -23,19 +23,21 @@ use hookgate_history::RecorderMetrics;
 use hookgate_plugin_host::keys::FetchObserver;
 use hookgate_process::log::{LogContext, LogPermit, LogRateLimit};
 use hookgate_trace::Trace;
-use labels::{
-    BackendLabels, DeliveryLabels, DepthLabels, FaultLabels, KeyLabels, RejectLabels, ResultLabels,
-    SourceLabels,
-};
-pub use labels::{OutcomeLabel, Step};
-pub use log_limit::LogLimiter;
-use log_limit::{LogBudget, RejectionLimiters};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::Registry;
+
+use labels::{
+    BackendLabels, DeliveryLabels, DepthLabels, FaultLabels, KeyLabels, RejectLabels, ResultLabels,
+    SourceLabels,
+};
+use log_limit::{LogBudget, RejectionLimiters};
 use source::SourceSteps;
+
+pub use labels::{OutcomeLabel, Step};
+pub use log_limit::LogLimiter;
 pub use source::{SourceMetrics, unstable_ids_of};
 
 /// Responses that take longer than this are counted as slow. If more than 1% are slow, the 99th percentile is above

@@ -19,9 +19,9 @@ use hookgate_recovery::restore::counted;
 use hookgate_recovery::store::LocalStore;
 use hookgate_recovery::{damage, manifest};
 use hookgate_settings::Settings;
-use sources::BackupSource;
 
 use super::admin_client::{AdminAddress, AdminClientError, exit_code};
+use sources::BackupSource;
 
 /// The interval between progress lines.
 pub(super) const PROGRESS: Duration = Duration::from_secs(2);

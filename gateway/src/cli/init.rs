@@ -14,10 +14,10 @@ use hookgate_plugin_host::manifest::SecretKind;
 use hookgate_providers::registry::Registry;
 use hookgate_settings::Severity;
 use hookgate_settings::secret::Environment;
-use template::Template;
 use zeroize::Zeroizing;
 
 use super::told;
+use template::Template;
 
 /// The arguments of `init`.
 #[derive(Debug, clap::Args)]

@@ -17,15 +17,16 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use data_encoding::HEXLOWER;
-pub use error::PluginCommandError;
 use hookgate_plugin_host::{Plugin, crypto};
 use hookgate_plugin_tools::scaffold;
 use hookgate_plugin_tools::vectors;
+
+use super::{ConfigFile, help};
 use inspect::inspect;
 use load::{PluginFile, read};
 use verify::VectorTest;
 
-use super::{ConfigFile, help};
+pub use error::PluginCommandError;
 
 /// The subcommands of `plugin`.
 #[derive(Debug, clap::Subcommand)]

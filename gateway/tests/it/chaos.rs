@@ -21,6 +21,7 @@ use std::time::Duration;
 use hookgate_backend::delivery::Message;
 use hookgate_backend::queue::StoredMessage;
 use hookgate_ingest::tenants::InFlightPolicy;
+
 use provider::Story;
 use world::{Tally, WINDOW, World};
 

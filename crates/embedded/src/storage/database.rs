@@ -26,6 +26,7 @@ use super::records::{RecordMap, Records};
 const OPEN_SEGMENTS: usize = 16;
 
 pub struct Database {
+    /// Where the files are.
     pub layout: Layout,
     pub records: Records,
     end: Mutex<LogEnd>,

@@ -10,11 +10,14 @@ use super::frame::{FrameReader, Seed};
 /// A numbered file of the database.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum DataFile {
+    /// A part of the log.
     Segment(u32),
+    /// A sorted file of records.
     Records(u32),
 }
 
 impl DataFile {
+    /// Returns the file's name.
     pub fn name(self) -> String {
         match self {
             Self::Segment(number) => format!("{number:010}.segment"),
@@ -22,6 +25,7 @@ impl DataFile {
         }
     }
 
+    /// Parses a file name. Returns `None` for any other file.
     pub fn parse(name: &str) -> Option<Self> {
         let number = name.split_once('.')?.0.parse().ok()?;
         [Self::Segment(number), Self::Records(number)]

@@ -10,11 +10,10 @@ pub mod record;
 use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
+use super::error::FileError;
 use file::RecordFile;
 use merge::MergedRecords;
 use record::{Record, RecordKey, RecordValue};
-
-use super::error::FileError;
 
 pub type RecordMap = BTreeMap<RecordKey, RecordValue>;
 

@@ -10,8 +10,9 @@ use hookgate_backend::store::{Claim, ClaimState, StoreError};
 use hookgate_process::clock::millis;
 use tokio::time::timeout;
 
+use super::acceptor::{Acceptor, StepResult};
+use super::event::PendingEvent;
 use super::identify::Recurrence;
-use super::{Gateway, PendingEvent, StepResult};
 use crate::outcome::{Outcome, OverloadLimit};
 use crate::tenants::{ClaimOutage, Source};
 
@@ -19,43 +20,52 @@ use crate::tenants::{ClaimOutage, Source};
 /// so that the senders do not all retry at the same time.
 const RETRY_AFTER: std::ops::RangeInclusive<u64> = 5..=15;
 
-impl<B: Backend> Gateway<B> {
+impl<B: Backend> Acceptor<B> {
     /// Decides whether work on the event may start. Known events get a response or are allowed to finish, and new events
     /// are rejected if a limit has been reached.
-    pub(super) async fn admit<L>(&self, look: impl FnOnce() -> L, work: &PendingEvent) -> StepResult
+    pub(super) async fn admit<L>(
+        &self,
+        look: impl FnOnce() -> L,
+        pending: &PendingEvent,
+    ) -> StepResult
     where
         L: Future<Output = Result<Option<Claim>, StoreError>>,
     {
-        let (source, reached) = (&*work.source, self.reached_limit(&work.source));
+        let source = &*pending.source;
+        let reached = self.reached_limit(&pending.source);
         if reached.is_none() && source.quota.limits.rate.is_none() {
-            return StepResult::Goes;
+            return StepResult::Continue;
         }
         let now = self.clock.wall_ms();
         let claim = match timeout(self.timing.claim_timeout, look()).await {
             Ok(Ok(claim)) => claim,
             // Continue: the claim step will find out whether this source has to send without the claim store.
-            _ if source.policy.claim_outage == ClaimOutage::Forward => return StepResult::Goes,
+            _ if source.policy.claim_outage == ClaimOutage::Forward => return StepResult::Continue,
             // A rate alone is no reason to fail: unlike this read, the claim step retries.
-            _ if reached.is_none() => return StepResult::Goes,
-            Ok(Err(error)) => return StepResult::Ended(self.outages.store_failed(&error)),
-            Err(_) => return StepResult::Ended(Outcome::Unavailable),
+            _ if reached.is_none() => return StepResult::Continue,
+            Ok(Err(error)) => return StepResult::Finished(self.outages.store_failed(&error)),
+            Err(_) => return StepResult::Finished(Outcome::Unavailable),
         };
         let admit_new = || {
             self.rejection(source, reached)
-                .map_or(StepResult::Goes, StepResult::Ended)
+                .map_or(StepResult::Continue, StepResult::Finished)
         };
         match claim {
-            Some(claim) if claim.state == ClaimState::Accepted => match self.known(work, &claim) {
-                Recurrence::Copy => StepResult::Ended(self.duplicate(work, claim)),
-                Recurrence::OtherEvent => StepResult::OtherEvent,
-                Recurrence::Redelivery => admit_new(),
-            },
-            Some(claim) if work.is_other_than(&claim) => StepResult::OtherEvent,
+            Some(claim) if claim.state == ClaimState::Accepted => {
+                match self.identifier.classify(pending, &claim) {
+                    Recurrence::Duplicate => {
+                        StepResult::Finished(self.identifier.duplicate(pending, claim))
+                    }
+                    Recurrence::OtherEvent => StepResult::OtherEvent,
+                    Recurrence::Redelivery => admit_new(),
+                }
+            }
+            Some(claim) if pending.is_other_than(&claim) => StepResult::OtherEvent,
             Some(claim)
                 if claim.lease_left(now).is_some()
                     || now < claim.first_at.saturating_add(millis(self.timing.window)) =>
             {
-                StepResult::Goes
+                StepResult::Continue
             }
             _ => admit_new(),
         }

@@ -5,47 +5,47 @@
 
 use std::time::Duration;
 
-use hookgate_backend::failpoint;
 use hookgate_backend::store::{Claim, ClaimToken, Grant, ReopenRequest};
-use hookgate_backend::{AcceptRequest, AcceptResult, AtomicAccept, Backend};
+use hookgate_backend::{AcceptRequest, AcceptResult, AtomicAccept, Backend, failpoint};
 use hookgate_telemetry::Step;
 use tokio::time::Instant;
 
+use super::acceptor::{Acceptor, StepResult};
+use super::event::PendingEvent;
 use super::identify::Recurrence;
-use super::{Gateway, PendingEvent, StepResult};
 use crate::outcome::Outcome;
 
-impl<B: Backend> Gateway<B> {
+impl<B: Backend> Acceptor<B> {
     /// Accepts an event, unless it is a duplicate or is rejected under backpressure.
-    pub(super) async fn accept(&self, atomic: &B::Atomic, work: &PendingEvent) -> StepResult {
-        let look = || atomic.look(work.key.claim_key());
-        match self.admit(look, work).await {
-            StepResult::Goes => {}
+    pub(super) async fn accept(&self, atomic: &B::Atomic, pending: &PendingEvent) -> StepResult {
+        let look = || atomic.look(pending.key.claim_key());
+        match self.admit(look, pending).await {
+            StepResult::Continue => {}
             ended => return ended,
         }
-        if let Err(outcome) = self.upload(work).await {
-            return StepResult::Ended(outcome);
+        if let Err(outcome) = self.messages.upload(pending).await {
+            return StepResult::Finished(outcome);
         }
         let started = Instant::now();
-        let flow = self.transact(atomic, work).await;
+        let result = self.transact(atomic, pending).await;
         self.telemetry
-            .step(&work.source.metrics, Step::Accept, started.elapsed());
-        flow
+            .step(&pending.source.metrics, Step::Accept, started.elapsed());
+        result
     }
 
-    async fn transact(&self, atomic: &B::Atomic, work: &PendingEvent) -> StepResult {
-        let mut grant = work.first_grant(atomic.queue_name(), self.clock.wall_ms());
+    async fn transact(&self, atomic: &B::Atomic, pending: &PendingEvent) -> StepResult {
+        let mut grant = pending.first_grant(atomic.queue_name(), self.clock.wall_ms());
         let mut closes = None;
         loop {
             let late = self.is_late(&grant, Duration::ZERO);
-            let message = match self.message(work, &grant, late) {
+            let message = match self.messages.build(pending, &grant, late) {
                 Ok(message) => message,
-                Err(outcome) => return StepResult::Ended(outcome),
+                Err(outcome) => return StepResult::Finished(outcome),
             };
-            let claim = self.accepted_claim(work, &grant, ClaimToken::new());
-            let key = work.key.claim_key().to_owned();
-            let recorded =
-                (self.history.is_enabled() || work.prepared.is_some()).then(|| message.clone());
+            let claim = self.accepted_claim(pending, &grant, ClaimToken::new());
+            let key = pending.key.claim_key().to_owned();
+            let recorded = (self.log.history.is_enabled() || pending.prepared.is_some())
+                .then(|| message.clone());
             failpoint::here(failpoint::BEFORE_CLAIM);
             let accepted = atomic
                 .accept(AcceptRequest {
@@ -59,11 +59,11 @@ impl<B: Backend> Gateway<B> {
                 Ok(AcceptResult::New) => {
                     self.outages.store_succeeded();
                     if let Some(message) = recorded {
-                        self.record_queued(work, message);
+                        self.log.record_queued(pending, message);
                     }
-                    return StepResult::Ended(Outcome::Accepted(work.response.clone()));
+                    return StepResult::Finished(Outcome::Accepted(pending.response.clone()));
                 }
-                Ok(AcceptResult::Open(claim)) if work.is_other_than(&claim) => {
+                Ok(AcceptResult::Open(claim)) if pending.is_other_than(&claim) => {
                     return StepResult::OtherEvent;
                 }
                 Ok(AcceptResult::Open(claim)) => {
@@ -74,24 +74,26 @@ impl<B: Backend> Gateway<B> {
                     continue;
                 }
                 Ok(AcceptResult::Duplicate(found)) => found,
-                Err(error) => return StepResult::Ended(self.outages.store_failed(&error)),
+                Err(error) => return StepResult::Finished(self.outages.store_failed(&error)),
             };
-            match self.known(work, &found) {
-                Recurrence::Copy => return StepResult::Ended(self.duplicate(work, *found)),
+            match self.identifier.classify(pending, &found) {
+                Recurrence::Duplicate => {
+                    return StepResult::Finished(self.identifier.duplicate(pending, *found));
+                }
                 Recurrence::OtherEvent => return StepResult::OtherEvent,
                 Recurrence::Redelivery => {}
             }
-            if Instant::now() >= work.deadline {
-                return StepResult::Ended(Outcome::InFlight);
+            if Instant::now() >= pending.deadline {
+                return StepResult::Finished(Outcome::InFlight);
             }
             let asked = ReopenRequest {
                 generation: found.generation,
                 queue: Some(atomic.queue_name().to_owned()),
             };
-            match atomic.forget(work.key.claim_key(), &asked).await {
-                Ok(true) => self.tell_redelivered(work),
+            match atomic.forget(pending.key.claim_key(), &asked).await {
+                Ok(true) => self.identifier.record_redelivery(pending),
                 Ok(false) => {}
-                Err(error) => return StepResult::Ended(self.outages.store_failed(&error)),
+                Err(error) => return StepResult::Finished(self.outages.store_failed(&error)),
             }
             closes = None;
         }

@@ -5,17 +5,20 @@
 
 mod rejection;
 
+use std::num::NonZeroU32;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
-use hookgate_backend::Backend;
-use hookgate_backend::delivery::{Delivery, Event, RejectKind, Verdict, Verification};
+use governor::{DefaultKeyedRateLimiter, Quota, RateLimiter};
+use hookgate_backend::delivery::{Delivery, Event, Name, RejectKind, Verdict, Verification};
 use hookgate_plugin_host::keys::{DocumentKey, FetchError};
 use hookgate_plugin_host::{CallResult, PluginFault, misconfigured};
-use hookgate_process::clock::millis;
-use hookgate_telemetry::{Step, target};
+use hookgate_process::clock::{SharedClock, millis};
+use hookgate_telemetry::{SharedTelemetry, Step, target};
 use tokio::time::Instant;
 
-use super::Gateway;
+use super::DeliveryLog;
+use super::offload::OffloadPool;
 use crate::outcome::{Outcome, OverloadLimit};
 use crate::rejects::{RejectCause, RejectHints};
 use crate::tenants::{ReadySource, Source};
@@ -23,7 +26,43 @@ use crate::tenants::{ReadySource, Source};
 /// The maximum number of verification keys that are fetched from URLs for one delivery.
 const MAX_FETCHES: u32 = 3;
 
-impl<B: Backend> Gateway<B> {
+/// The handshake rate limit of each source: 5 per second, with a burst of 20. Providers verify an endpoint a few times
+/// when it is set up, and only every few hours after that.
+const HANDSHAKES: Quota = match (NonZeroU32::new(5), NonZeroU32::new(20)) {
+    (Some(rate), Some(burst)) => Quota::per_second(rate).allow_burst(burst),
+    _ => unreachable!(),
+};
+
+/// Authenticates deliveries, and responds to handshakes.
+pub struct Authenticator {
+    /// True while this machine's clock is known to be wrong. A signature that appears too old or too new is then
+    /// rejected with 503 instead of permanently.
+    pub clock_is_wrong: AtomicBool,
+    clock: SharedClock,
+    telemetry: SharedTelemetry,
+    log: Arc<DeliveryLog>,
+    /// The per-source rate limit on handshakes (a provider's endpoint verification requests), which anyone can send.
+    handshakes: DefaultKeyedRateLimiter<(Name, Name)>,
+    /// Runs slow plugin calls on separate threads.
+    offload: OffloadPool,
+}
+
+impl Authenticator {
+    pub(super) fn new(
+        clock: &SharedClock,
+        telemetry: &SharedTelemetry,
+        log: &Arc<DeliveryLog>,
+    ) -> Self {
+        Self {
+            clock_is_wrong: AtomicBool::new(false),
+            clock: Arc::clone(clock),
+            telemetry: Arc::clone(telemetry),
+            log: Arc::clone(log),
+            handshakes: RateLimiter::keyed(HANDSHAKES),
+            offload: OffloadPool::default(),
+        }
+    }
+
     /// Calls the source's plugin, and checks the signed timestamp against the source's tolerance.
     pub(super) async fn authenticate(
         &self,
@@ -33,16 +72,15 @@ impl<B: Backend> Gateway<B> {
         deadline: Instant,
     ) -> Result<(Event, Verification), Outcome> {
         let started = Instant::now();
-        let handled = self.call_plugin(source, ready, delivery, deadline).await?;
+        let result = self.call_plugin(source, ready, delivery, deadline).await?;
         self.telemetry
             .step(&source.metrics, Step::Authenticate, started.elapsed());
-        let handled =
-            handled.map_err(|fault| self.plugin_failed(source, ready, delivery, &fault))?;
-        if let Some((secret, place)) = &handled.key {
+        let result = result.map_err(|fault| self.plugin_failed(source, ready, delivery, &fault))?;
+        if let Some((secret, place)) = &result.key {
             self.telemetry.key_matched(&source.metrics, secret, *place);
         }
-        match handled.verdict {
-            Verdict::Respond(_) if !self.takes_handshake(source) => {
+        match result.verdict {
+            Verdict::Respond(_) if !self.allows_handshake(source) => {
                 let cause = RejectCause::new(
                     "handshake-rate",
                     "the source's handshake rate limit was exceeded",
@@ -51,27 +89,36 @@ impl<B: Backend> Gateway<B> {
                     retry_after: 1,
                     limit: OverloadLimit::Pressure,
                 };
-                Err(self.refuse(source, delivery, cause, outcome))
+                Err(self.log.record_rejection(source, delivery, cause, outcome))
             }
-            Verdict::Respond(response) => Err(match handled.confirm {
+            Verdict::Respond(response) => Err(match result.confirm {
                 Some(url) => match self.confirm(ready, &url, deadline).await {
                     Ok(()) => Outcome::Handshake(response),
-                    Err(cause) => self.refuse(source, delivery, cause, Outcome::Unavailable),
+                    Err(cause) => {
+                        self.log
+                            .record_rejection(source, delivery, cause, Outcome::Unavailable)
+                    }
                 },
                 None => Outcome::Handshake(response),
             }),
             Verdict::Reject(rejection) if misconfigured(&rejection.reason).is_some() => {
-                Err(self.of_no_use(source, delivery, &rejection.reason))
+                Err(self.reject_misconfigured(source, delivery, &rejection.reason))
             }
             Verdict::Reject(rejection) => {
-                let clues = || RejectHints::of(rejection.kind, ready, delivery, handled.fuel);
-                Err(self.reject_with(source, delivery, rejection.kind, &rejection.reason, clues))
+                let hints = || RejectHints::key(rejection.kind, ready, delivery, result.fuel);
+                Err(self.log.reject_with(
+                    source,
+                    delivery,
+                    rejection.kind,
+                    &rejection.reason,
+                    hints,
+                ))
             }
             Verdict::Accept(event) => match event.signed_at {
                 Some(signed_at) if !self.is_timely(source, delivery, signed_at) => {
-                    Err(self.stale(source, delivery, signed_at))
+                    Err(self.reject_stale(source, delivery, signed_at))
                 }
-                _ => Ok((event, handled.verified)),
+                _ => Ok((event, result.verified)),
             },
         }
     }
@@ -84,22 +131,24 @@ impl<B: Backend> Gateway<B> {
         delivery: &Arc<Delivery>,
         deadline: Instant,
     ) -> Result<Result<CallResult, PluginFault>, Outcome> {
-        let mut handled = self.ask(source, ready, delivery, deadline).await?;
-        if is_bad_signature(&handled)
-            && let Some(told) = &ready.setup.public_url
-            && let Some(called) = delivery.before_merged_slashes(told).map(Arc::new)
+        let mut result = self
+            .call_with_keys(source, ready, delivery, deadline)
+            .await?;
+        if is_bad_signature(&result)
+            && let Some(public_url) = &ready.setup.public_url
+            && let Some(called) = delivery.before_merged_slashes(public_url).map(Arc::new)
         {
-            let again = Box::pin(self.ask(source, ready, &called, deadline)).await?;
+            let again = Box::pin(self.call_with_keys(source, ready, &called, deadline)).await?;
             if !is_bad_signature(&again) {
-                handled = again;
+                result = again;
             }
         }
-        Ok(handled)
+        Ok(result)
     }
 
     /// Calls the plugin. Whenever the plugin reports that it needs a key from a URL, fetches that key and calls the
     /// plugin again.
-    async fn ask(
+    async fn call_with_keys(
         &self,
         source: &Source,
         ready: &ReadySource,
@@ -112,20 +161,23 @@ impl<B: Backend> Gateway<B> {
             let asked = self
                 .offload
                 .ask(&source.tenant, ready, delivery, deadline, now);
-            let handled = asked.await.map_err(|_| {
+            let result = asked.await.map_err(|_| {
                 let reason = "the tenant's other large or expensive deliveries kept its plugin threads busy \
                     until the response deadline";
-                self.not_now(source, delivery, "plugins-busy", reason)
+                self.log.reject_temporarily(source, delivery, "plugins-busy", reason)
             })?;
-            match handled {
+            match result {
                 Err(PluginFault::KeyNeeded(wanted)) if fetches < MAX_FETCHES => {
                     fetches += 1;
                     let fetched = self.fetch(ready, wanted, deadline).await;
                     let reason = "a verification key could not be fetched from its URL before the response \
                         deadline";
-                    fetched.map_err(|_| self.not_now(source, delivery, "key-late", reason))?;
+                    fetched.map_err(|_| {
+                        self.log
+                            .reject_temporarily(source, delivery, "key-late", reason)
+                    })?;
                 }
-                handled => return Ok(handled),
+                result => return Ok(result),
             }
         }
     }
@@ -148,9 +200,9 @@ impl<B: Backend> Gateway<B> {
 
     /// Returns whether the rate limit allows a response to this handshake. Handshakes are not authenticated, so anyone
     /// could send an unlimited number of them.
-    fn takes_handshake(&self, source: &Source) -> bool {
-        let of = (source.tenant.clone(), source.name.clone());
-        if self.handshakes.check_key(&of).is_ok() {
+    fn allows_handshake(&self, source: &Source) -> bool {
+        let key = (source.tenant.clone(), source.name.clone());
+        if self.handshakes.check_key(&key).is_ok() {
             return true;
         }
         self.telemetry.rejected(&source.metrics, "handshake-rate");
@@ -204,8 +256,8 @@ impl<B: Backend> Gateway<B> {
     }
 }
 
-fn is_bad_signature(handled: &Result<CallResult, PluginFault>) -> bool {
-    let verdict = handled.as_ref().map(|handled| &handled.verdict);
+fn is_bad_signature(result: &Result<CallResult, PluginFault>) -> bool {
+    let verdict = result.as_ref().map(|result| &result.verdict);
     matches!(verdict, Ok(Verdict::Reject(rejection)) if rejection.kind == RejectKind::BadSignature)
 }
 

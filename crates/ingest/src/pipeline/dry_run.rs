@@ -22,13 +22,15 @@ impl<B: Backend> Gateway<B> {
             .state
             .as_ref()
             .map_err(|state| state.reason.clone())?;
-        let (arrived, received_at) = (Instant::now(), delivery.received_at);
-        let handled = self
+        let arrived = Instant::now();
+        let received_at = delivery.received_at;
+        let result = self
+            .authenticator
             .call_plugin(source, ready, &delivery, arrived + LARGE_PLUGIN_WAIT)
             .await
             .map_err(|_| "its verification timed out".to_owned())?
             .map_err(|fault| format!("the plugin failed: {fault}"))?;
-        let event = match handled.verdict {
+        let event = match result.verdict {
             Verdict::Accept(event) => event,
             Verdict::Respond(_) => return Err("it is a handshake, not an event".into()),
             Verdict::Reject(rejection) => {
@@ -37,21 +39,22 @@ impl<B: Backend> Gateway<B> {
         };
         if event
             .signed_at
-            .is_some_and(|at| !self.is_timely(source, &delivery, at))
+            .is_some_and(|at| !self.authenticator.is_timely(source, &delivery, at))
         {
             return Err("its signature was too old or too new when it arrived".into());
         }
         let authenticated = AuthenticatedDelivery {
             delivery,
             event,
-            verified: handled.verified,
+            verified: result.verified,
             arrived,
             hold: Arc::new(()),
         };
-        let work = self
+        let pending = self
+            .identifier
             .identify(source, ready, authenticated)
             .map_err(|_| "it has no event id".to_owned())?;
-        let grant = work.first_grant("", received_at);
-        Ok(work.envelope(&grant, false).message())
+        let grant = pending.first_grant("", received_at);
+        Ok(pending.envelope(&grant, false).message())
     }
 }

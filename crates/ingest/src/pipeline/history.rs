@@ -1,7 +1,6 @@
 //! Records accepted events and duplicates in the history. Rejections are recorded by the reject log.
 
 use bytes::Bytes;
-use hookgate_backend::Backend;
 use hookgate_backend::delivery::{Delivery, Message, Verification, redact};
 use hookgate_history::{DeliveryRecord, EventRecord};
 use hookgate_net::body::multipart;
@@ -12,7 +11,8 @@ use http::HeaderMap;
 use http::header::CONTENT_TYPE;
 use uuid::Uuid;
 
-use super::{Gateway, PendingEvent};
+use super::DeliveryLog;
+use super::event::PendingEvent;
 use crate::tenants::Source;
 
 /// Converts a form, or a body in another charset, to the JSON that a filter would see as `body`.
@@ -32,7 +32,7 @@ fn as_json(headers: &HeaderMap, body: Bytes) -> Bytes {
     form_to_json(content_type, &body).map_or(body, Bytes::from)
 }
 
-impl<B: Backend> Gateway<B> {
+impl DeliveryLog {
     /// Returns the values of the source's `search` pointers. Objects, arrays and null cannot be searched for.
     pub(super) fn search_fields(
         &self,
@@ -60,15 +60,15 @@ impl<B: Backend> Gateway<B> {
     }
 
     /// Records an event whose message is in the queue.
-    pub(super) fn record_queued(&self, work: &PendingEvent, message: Message) {
-        if work.prepared.is_some() && message.object().is_some() {
+    pub(super) fn record_queued(&self, pending: &PendingEvent, message: Message) {
+        if pending.prepared.is_some() && message.object().is_some() {
             self.telemetry.payloads.large_events.inc();
         }
         if self.history.is_enabled() {
             self.history.event(EventRecord {
                 message,
                 queued_at: self.clock.wall_ms(),
-                fields: work.search_fields.clone(),
+                fields: pending.search_fields.clone(),
             });
         }
     }
@@ -96,9 +96,9 @@ impl<B: Backend> Gateway<B> {
     }
 
     /// Returns an event's `ce-id` if the history will need it after the event has been moved or dropped.
-    pub(super) fn recorded_id(&self, work: &PendingEvent) -> String {
+    pub(super) fn recorded_id(&self, pending: &PendingEvent) -> String {
         match self.history.is_enabled() {
-            true => work.key.public_id().to_owned(),
+            true => pending.key.public_id().to_owned(),
             false => String::new(),
         }
     }

@@ -9,7 +9,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use data_encoding::HEXLOWER;
-use hookgate_backend::Backend;
 use hookgate_backend::delivery::identity::event_id;
 use hookgate_backend::delivery::message::Flags;
 use hookgate_backend::delivery::url::in_told_order;
@@ -18,13 +17,18 @@ use hookgate_backend::delivery::{
     Verification, redact,
 };
 use hookgate_backend::store::{Claim, ContentDigests};
+use hookgate_message::is_queue_text;
 use hookgate_plugin_host::crypto::{self, Sha256};
 use hookgate_plugin_host::json;
-use hookgate_process::clock::millis;
-use hookgate_telemetry::target;
+use hookgate_process::clock::{SharedClock, millis};
+use hookgate_telemetry::{SharedTelemetry, target};
 use tokio::time::Instant;
 
-use super::{DeliveryResource, Gateway, PendingEvent};
+use super::event::PendingEvent;
+use super::large::CopyBudget;
+use super::offload::blocking;
+use super::unstable_ids::RecentBodies;
+use super::{DeliveryLog, DeliveryResource, MessageBuilder};
 use crate::outcome::Outcome;
 use crate::tenants::{IdentityRules, NoEventId, ReadySource, RepeatPolicy, SameIdPolicy, Source};
 
@@ -32,7 +36,7 @@ use crate::tenants::{IdentityRules, NoEventId, ReadySource, RepeatPolicy, SameId
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Recurrence {
     /// A duplicate of the accepted event.
-    Copy,
+    Duplicate,
     /// A different event with the same id but different content.
     OtherEvent,
     /// The same event, arriving so long after its acceptance that it counts as a manually requested redelivery.
@@ -48,7 +52,33 @@ pub(super) struct AuthenticatedDelivery {
     pub(super) hold: DeliveryResource,
 }
 
-impl<B: Backend> Gateway<B> {
+/// Derives event keys, and tells duplicates from other events.
+pub(super) struct Identifier {
+    pub(super) clock: SharedClock,
+    pub(super) telemetry: SharedTelemetry,
+    pub(super) log: Arc<DeliveryLog>,
+    pub(super) messages: Arc<MessageBuilder>,
+    recent: RecentBodies,
+    base64_copies: CopyBudget,
+}
+
+impl Identifier {
+    pub(super) fn new(
+        clock: &SharedClock,
+        telemetry: &SharedTelemetry,
+        log: &Arc<DeliveryLog>,
+        messages: &Arc<MessageBuilder>,
+    ) -> Self {
+        Self {
+            clock: Arc::clone(clock),
+            telemetry: Arc::clone(telemetry),
+            log: Arc::clone(log),
+            messages: Arc::clone(messages),
+            recent: RecentBodies::default(),
+            base64_copies: CopyBudget::default(),
+        }
+    }
+
     /// Derives the event key and every other property that does not depend on the contents of the claim store.
     pub(super) fn identify(
         &self,
@@ -63,10 +93,13 @@ impl<B: Backend> Gateway<B> {
             arrived,
             hold,
         } = authenticated;
-        let (policy, rules) = (&source.policy, &ready.identity);
+        let policy = &source.policy;
+        let rules = &ready.identity;
         let delivers_repeats = policy.repeat == RepeatPolicy::Deliver;
         if event.id.is_none() && !delivers_repeats && policy.no_event_id == NoEventId::Reject {
-            return Err(self.reject(source, &delivery, RejectKind::NoEventId, "no event id"));
+            return Err(self
+                .log
+                .reject(source, &delivery, RejectKind::NoEventId, "no event id"));
         }
         // An empty id means that the delivery has an id that the plugin cannot read. The event is then identified by
         // its content.
@@ -101,7 +134,7 @@ impl<B: Backend> Gateway<B> {
         let key = EventKey::new(source.tenant.clone(), source.name.clone(), identity);
         let given = event.response.clone();
         let status = ready.plugin.manifest().accepted_status;
-        let mut work = PendingEvent {
+        let mut pending = PendingEvent {
             source: Arc::clone(source),
             group: key.group_id(policy.ordering, event.ordering_key.as_deref()),
             response: given.unwrap_or_else(|| default_response(&key, &delivery, status)),
@@ -113,7 +146,7 @@ impl<B: Backend> Gateway<B> {
                 metadata_only: policy.history.is_metadata_only,
                 ..Flags::default()
             },
-            search_fields: self.search_fields(source, &delivery, &verified),
+            search_fields: self.log.search_fields(source, &delivery, &verified),
             is_body_signed: verified.covers_body(&rules.unsigned),
             tokens: verified.tokens,
             ttl,
@@ -121,14 +154,73 @@ impl<B: Backend> Gateway<B> {
             delivery,
             event,
             key,
-            sender: self.recorded_sender(source),
+            sender: self.log.recorded_sender(source),
             prepared: None,
             _hold: hold,
         };
-        work.flags.same_content =
-            rules.unsigned.contains(&EventPart::Id) && self.is_under_other_id(&work);
-        self.prepare_if_large(&mut work);
-        Ok(work)
+        pending.flags.same_content =
+            rules.unsigned.contains(&EventPart::Id) && self.is_under_other_id(&pending);
+        self.messages.prepare_if_large(&mut pending);
+        Ok(pending)
+    }
+
+    /// Identifies the event of a large body on another thread. The response deadline starts once there is memory for its message.
+    pub(super) async fn identify_large(
+        self: &Arc<Self>,
+        source: &Arc<Source>,
+        mut authenticated: AuthenticatedDelivery,
+    ) -> Result<PendingEvent, Outcome> {
+        let body = authenticated.delivery.body.clone();
+        let size = body.len();
+        if !blocking(size, move || is_queue_text(&body)).await? {
+            // The provider of a source that spills would not send the event again.
+            let limit = if source.policy.spills {
+                Duration::MAX
+            } else {
+                super::LARGE_PLUGIN_WAIT
+            };
+            let copy = tokio::time::timeout(limit, self.base64_copies.reserve(size)).await;
+            let copy = copy.map_err(|_| {
+                self.log.reject_temporarily(
+                    source,
+                    &authenticated.delivery,
+                    "no-memory",
+                    "other large bodies are using the memory for base64",
+                )
+            })?;
+            authenticated.hold = Arc::new((authenticated.hold, copy));
+        }
+        authenticated.arrived = tokio::time::Instant::now();
+        let identifier = Arc::clone(self);
+        let source = Arc::clone(source);
+        blocking(size, move || {
+            let ready = source.state.as_ref().map_err(|_| Outcome::Unavailable)?;
+            identifier.identify(&source, ready, authenticated)
+        })
+        .await?
+    }
+
+    /// Logs and counts a newly accepted event whose content recently arrived under another id. This is the only symptom
+    /// of a provider that changes the id on every retry, which turns each retry into a new event.
+    pub(super) fn detect_unstable_id(&self, pending: &PendingEvent, outcome: &Outcome) {
+        let is_new = matches!(outcome, Outcome::Accepted(_)) && !pending.by_content;
+        let source = pending.source.names();
+        let now = self.clock.wall_ms();
+        let content = &pending.fingerprint.0;
+        let id = pending.key.claim_key();
+        if is_new && self.recent.is_unstable(source, content, id, now) {
+            self.telemetry.unstable_id(&pending.source.metrics);
+            tracing::warn!(target: target::PIPELINE, "known body, other id");
+        }
+    }
+
+    /// Returns whether the delivery's content arrived under another event id in the last few minutes.
+    fn is_under_other_id(&self, pending: &PendingEvent) -> bool {
+        let source = pending.source.names();
+        let now = self.clock.wall_ms();
+        let content = &pending.fingerprint.0;
+        let id = pending.key.claim_key();
+        !pending.by_content && self.recent.has_other_id(source, content, id, now)
     }
 
     /// Returns the claim TTL for an event that has an id.
@@ -137,20 +229,20 @@ impl<B: Backend> Gateway<B> {
         if !source.policy.claim_ttl_follows_queue {
             return ttl;
         }
-        ttl.max(self.queue_limits.load().claims_live)
+        ttl.max(self.messages.queue_limits.load().claims_live)
     }
 
     /// Switches an event whose id belongs to another event to a key that is derived from both its id and its content.
     ///
     /// Fails if the event already has such a key, because the stored record then contradicts its own key and cannot
     /// belong to any event.
-    pub(super) fn rename(&self, work: &mut PendingEvent) -> Result<(), Outcome> {
-        if let Identity::Distinct(..) = work.key.identity() {
-            let key = work.key.claim_key();
+    pub(super) fn use_distinct_key(&self, pending: &mut PendingEvent) -> Result<(), Outcome> {
+        if let Identity::Distinct(..) = pending.key.identity() {
+            let key = pending.key.claim_key();
             tracing::error!(target: target::PIPELINE, key, "the claim for this key has different content");
             return Err(Outcome::Unavailable);
         }
-        let id = work.event.id.as_deref().unwrap_or("none");
+        let id = pending.event.id.as_deref().unwrap_or("none");
         tracing::warn!(
             target: target::PIPELINE,
             id,
@@ -158,51 +250,55 @@ impl<B: Backend> Gateway<B> {
                 \"duplicate\"` treats such deliveries as duplicates",
             "known id, other body"
         );
-        self.telemetry.same_id(&work.source.metrics);
-        work.flags.same_id = true;
-        work.make_distinct();
+        self.telemetry.same_id(&pending.source.metrics);
+        pending.flags.same_id = true;
+        pending.make_distinct();
         Ok(())
     }
 
     /// Classifies a delivery by comparing it with the claim of a previously accepted event.
-    pub(super) fn known(&self, work: &PendingEvent, claim: &Claim) -> Recurrence {
-        if work.is_other_than(claim) {
+    pub(super) fn classify(&self, pending: &PendingEvent, claim: &Claim) -> Recurrence {
+        if pending.is_other_than(claim) {
             return Recurrence::OtherEvent;
         }
-        let after = work.source.policy.redelivery_after.zip(claim.accepted_at);
-        let time = || work.time(self.clock.wall_ms());
+        let after = pending
+            .source
+            .policy
+            .redelivery_after
+            .zip(claim.accepted_at);
+        let time = || pending.time(self.clock.wall_ms());
         let redelivers = after.is_some_and(|(after, at)| time() > at.saturating_add(millis(after)));
         // Equal content is a new event after the TTL. If either delivery was spilled, the claim may not have expired yet.
-        let is_past_ttl = work.by_content
-            && self.payloads.is_some()
+        let is_past_ttl = pending.by_content
+            && self.messages.payloads.is_some()
             && claim
                 .accepted_at
-                .is_some_and(|at| time().abs_diff(at) / 1000 > work.ttl.as_secs());
+                .is_some_and(|at| time().abs_diff(at) / 1000 > pending.ttl.as_secs());
         if redelivers || is_past_ttl {
             Recurrence::Redelivery
         } else {
-            Recurrence::Copy
+            Recurrence::Duplicate
         }
     }
 
     /// Logs and counts that a previously accepted event is sent again because of the `redelivery` option.
-    pub(super) fn tell_redelivered(&self, work: &PendingEvent) {
-        let id = work.event.id.as_deref().unwrap_or("none");
-        self.telemetry.redelivered(&work.source.metrics);
+    pub(super) fn record_redelivery(&self, pending: &PendingEvent) {
+        let id = pending.event.id.as_deref().unwrap_or("none");
+        self.telemetry.redelivered(&pending.source.metrics);
         tracing::info!(target: target::PIPELINE, id, hint = "sent again because of `redelivery`", "redelivered");
     }
 
     /// Returns the outcome for a duplicate. If its content differs from the accepted event's, it is being dropped only
     /// because of its id, so it is also counted and logged as a warning.
-    pub(super) fn duplicate(&self, work: &PendingEvent, claim: Claim) -> Outcome {
-        let id = work.event.id.as_deref().unwrap_or("none");
-        if work.content.is_of(&claim) {
+    pub(super) fn duplicate(&self, pending: &PendingEvent, claim: Claim) -> Outcome {
+        let id = pending.event.id.as_deref().unwrap_or("none");
+        if pending.content.is_of(&claim) {
             tracing::debug!(
                 target: target::PIPELINE,
-                id, event = work.key.public_id(), "a duplicate, not sent"
+                id, event = pending.key.public_id(), "a duplicate, not sent"
             );
         } else {
-            self.telemetry.same_id(&work.source.metrics);
+            self.telemetry.same_id(&pending.source.metrics);
             tracing::warn!(
                 target: target::PIPELINE,
                 id,
@@ -212,10 +308,14 @@ impl<B: Backend> Gateway<B> {
             );
         }
         // A spilled delivery may have been queued by its own first attempt, or by another gateway.
-        if !work.flags.spilled || claim.response.as_ref() != Some(&work.response) {
-            self.record_duplicate(&work.source, work.delivery.id, work.key.public_id());
+        if !pending.flags.spilled || claim.response.as_ref() != Some(&pending.response) {
+            self.log.record_duplicate(
+                &pending.source,
+                pending.delivery.id,
+                pending.key.public_id(),
+            );
         }
-        Outcome::Duplicate(claim.response.unwrap_or_else(|| work.response.clone()))
+        Outcome::Duplicate(claim.response.unwrap_or_else(|| pending.response.clone()))
     }
 }
 
@@ -226,7 +326,8 @@ impl PendingEvent {
             return;
         };
         let identity = Identity::Distinct(id.clone(), self.fingerprint);
-        let (tenant, name) = (self.source.tenant.clone(), self.source.name.clone());
+        let tenant = self.source.tenant.clone();
+        let name = self.source.name.clone();
         self.key = EventKey::new(tenant, name, identity);
         let ordering_key = self.event.ordering_key.as_deref();
         self.group = self.key.group_id(self.source.policy.ordering, ordering_key);

@@ -6,18 +6,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hookgate_backend::Backend;
 use hookgate_backend::delivery::Message;
 use hookgate_backend::failpoint;
-use hookgate_message::{MAX_LARGE_BODY, MAX_MESSAGE, ObjectDigest, is_queue_text};
+use hookgate_message::{MAX_LARGE_BODY, MAX_MESSAGE, ObjectDigest};
 use hookgate_payloads::sha256_hex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use super::identify::AuthenticatedDelivery;
-use super::offload::blocking;
-use super::{Gateway, PendingEvent, PreparedMessage};
+use super::MessageBuilder;
+use super::event::{PendingEvent, PreparedMessage};
 use crate::outcome::Outcome;
-use crate::tenants::Source;
 
 /// An upper bound on the size of a message's attributes, apart from the path and the query.
 const ATTRIBUTES: usize = 96 << 10;
@@ -57,54 +54,20 @@ impl PendingEvent {
     }
 }
 
-impl<B: Backend> Gateway<B> {
-    /// Identifies the event of a large body on another thread. The response deadline starts once there is memory for its message.
-    pub(super) async fn identify_large(
-        self: &Arc<Self>,
-        source: &Arc<Source>,
-        mut authenticated: AuthenticatedDelivery,
-    ) -> Result<PendingEvent, Outcome> {
-        let body = authenticated.delivery.body.clone();
-        let size = body.len();
-        if !blocking(size, move || is_queue_text(&body)).await? {
-            // The provider of a source that spills would not send the event again.
-            let limit = if source.policy.spills {
-                Duration::MAX
-            } else {
-                super::LARGE_PLUGIN_WAIT
-            };
-            let copy = tokio::time::timeout(limit, self.base64_copies.reserve(size)).await;
-            let copy = copy.map_err(|_| {
-                self.not_now(
-                    source,
-                    &authenticated.delivery,
-                    "no-memory",
-                    "other large bodies are using the memory for base64",
-                )
-            })?;
-            authenticated.hold = Arc::new((authenticated.hold, copy));
-        }
-        authenticated.arrived = tokio::time::Instant::now();
-        let (gateway, source) = (Arc::clone(self), Arc::clone(source));
-        blocking(size, move || {
-            let ready = source.state.as_ref().map_err(|_| Outcome::Unavailable)?;
-            gateway.identify(&source, ready, authenticated)
-        })
-        .await?
-    }
-
+impl MessageBuilder {
     /// Builds an event's message ahead of the claim if it may need a pointer.
-    pub(super) fn prepare_if_large(&self, work: &mut PendingEvent) {
-        let (body, target) = (work.delivery.body.len(), work.delivery.target.len());
+    pub(super) fn prepare_if_large(&self, pending: &mut PendingEvent) {
+        let body = pending.delivery.body.len();
+        let target = pending.delivery.target.len();
         if self.payloads.is_some()
             && body / 3 * 4 + 2 * target + ATTRIBUTES > self.queue_limits.load().max_message
         {
-            self.prepare(work, work.first_message(), body);
+            self.prepare(pending, pending.first_message(), body);
         }
     }
 
     /// Sets an event's message, and computes the digest of its body if it may need a pointer.
-    pub(super) fn prepare(&self, work: &mut PendingEvent, message: Message, body_size: usize) {
+    pub(super) fn prepare(&self, pending: &mut PendingEvent, message: Message, body_size: usize) {
         let size = message.body.len();
         let object = (message.size() + GROWTH > self.queue_limits.load().max_message).then(|| {
             ObjectDigest {
@@ -113,13 +76,13 @@ impl<B: Backend> Gateway<B> {
                 body_size,
             }
         });
-        work.deadline += UPLOAD_PER_MIB * u32::try_from(size >> 20).unwrap_or(0);
-        work.prepared = Some(Arc::new(PreparedMessage { message, object }));
+        pending.deadline += UPLOAD_PER_MIB * u32::try_from(size >> 20).unwrap_or(0);
+        pending.prepared = Some(Arc::new(PreparedMessage { message, object }));
     }
 
     /// Writes an event's object, if it needs one. Writing it again restarts its lifetime.
-    pub(super) async fn upload(&self, work: &PendingEvent) -> Result<(), Outcome> {
-        if let Some((store, prepared)) = self.payloads.as_ref().zip(work.prepared.as_ref())
+    pub(super) async fn upload(&self, pending: &PendingEvent) -> Result<(), Outcome> {
+        if let Some((store, prepared)) = self.payloads.as_ref().zip(pending.prepared.as_ref())
             && let Some(object) = &prepared.object
         {
             self.uploads.begin(prepared);

@@ -88,7 +88,7 @@ impl OffloadPool {
             || delivery.headers.contains_key(CONTENT_ENCODING)
             || until > 0 && now() < Duration::from_millis(until);
         let handled = if is_long {
-            Box::pin(self.elsewhere(tenant, ready, delivery, deadline)).await?
+            Box::pin(self.call_on_thread(tenant, ready, delivery, deadline)).await?
         } else if ready.rejections.is_flood(|| millis(now())) {
             Box::pin(
                 self.flood
@@ -110,7 +110,7 @@ impl OffloadPool {
     }
 
     #[cold]
-    async fn elsewhere(
+    async fn call_on_thread(
         &self,
         tenant: &Name,
         ready: &ReadySource,
@@ -126,7 +126,8 @@ impl OffloadPool {
         let Ok(Ok(place)) = timeout_at(deadline, places.acquire_owned()).await else {
             return Err(Outcome::Unavailable);
         };
-        let (plugin, setup) = (Arc::clone(&ready.plugin), Arc::clone(&ready.setup));
+        let plugin = Arc::clone(&ready.plugin);
+        let setup = Arc::clone(&ready.setup);
         let delivery = Arc::clone(delivery);
         on_blocking_thread(move || {
             let size = delivery.body.len();

@@ -2,20 +2,27 @@
 //! the start of an outage and its periodic counts all use those messages.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::time::Duration;
 
 use hookgate_backend::queue::QueueError;
 use hookgate_backend::store::StoreError;
+use hookgate_net::circuit_breaker::CircuitBreaker;
 use hookgate_process::clock::SharedClock;
 use hookgate_process::outage::OutageLog;
 use hookgate_telemetry::target;
 
 use crate::outcome::Outcome;
 
-/// The outage logs of the claim store and the queue.
+/// The health and the outage logs of the claim store and the queue.
 pub(super) struct BackendOutages {
     store: OutageLog,
     queue: OutageLog,
     spill: OutageLog,
+    /// True if the queue responded to the last send without throttling it.
+    pub(super) is_queue_responsive: AtomicBool,
+    /// The claim store's circuit breaker. While it is open, sources with `claim_outage = "forward"` skip the store.
+    pub(super) store_breaker: CircuitBreaker<Duration>,
 }
 
 impl BackendOutages {
@@ -24,6 +31,8 @@ impl BackendOutages {
             store: OutageLog::new(Arc::clone(clock)),
             queue: OutageLog::new(Arc::clone(clock)),
             spill: OutageLog::new(Arc::clone(clock)),
+            is_queue_responsive: AtomicBool::new(true),
+            store_breaker: CircuitBreaker::new(1, Duration::from_secs(1)),
         }
     }
 

@@ -1,19 +1,41 @@
 //! Records rejected deliveries for the `rejects` command, and logs the rejections that are not the sender's fault. Most
 //! of those rejections ask the sender to retry.
 
-use hookgate_backend::Backend;
+use std::sync::Arc;
+
 use hookgate_backend::delivery::Delivery;
-use hookgate_telemetry::target;
+use hookgate_history::Recorder;
+use hookgate_process::clock::SharedClock;
+use hookgate_telemetry::{SharedTelemetry, target};
 use uuid::Uuid;
 
-use super::Gateway;
 use crate::outcome::{Outcome, OverloadLimit};
-use crate::rejects::{RejectCause, RejectedDelivery};
+use crate::rejects::{RejectCause, RejectLog, RejectedDelivery};
 use crate::tenants::Source;
 
-impl<B: Backend> Gateway<B> {
+/// Records the outcomes of deliveries in the reject log, the history and the metrics.
+pub struct DeliveryLog {
+    /// The most recently rejected deliveries of each source.
+    pub rejects: RejectLog,
+    /// Records deliveries and events, once it has been configured.
+    pub history: Recorder,
+    pub(super) clock: SharedClock,
+    pub(super) telemetry: SharedTelemetry,
+}
+
+impl DeliveryLog {
+    pub(super) fn new(clock: &SharedClock, telemetry: &SharedTelemetry) -> Self {
+        let history = Recorder::new(Arc::clone(clock), telemetry.history_metrics());
+        Self {
+            rejects: RejectLog::new(history.clone()),
+            history,
+            clock: Arc::clone(clock),
+            telemetry: Arc::clone(telemetry),
+        }
+    }
+
     /// Records a rejection in the reject log and returns `outcome`.
-    pub(super) fn refuse(
+    pub(super) fn record_rejection(
         &self,
         source: &Source,
         delivery: &Delivery,
@@ -25,20 +47,20 @@ impl<B: Backend> Gateway<B> {
     }
 
     /// Rejects a delivery with 503 because it cannot be authenticated at the moment.
-    pub(super) fn not_now(
+    pub(super) fn reject_temporarily(
         &self,
         source: &Source,
         delivery: &Delivery,
         kind: &'static str,
         reason: &str,
     ) -> Outcome {
-        let cause = logged(source, kind, reason);
-        self.refuse(source, delivery, cause, Outcome::Unavailable)
+        let cause = log_rejection(source, kind, reason);
+        self.record_rejection(source, delivery, cause, Outcome::Unavailable)
     }
 
     /// Returns `outcome` for an authenticated event. If the event was not accepted, also records the rejection. `id` is
     /// the event's id for the history.
-    pub(super) fn told(
+    pub(super) fn record_outcome(
         &self,
         source: &Source,
         delivery: &Delivery,
@@ -46,13 +68,13 @@ impl<B: Backend> Gateway<B> {
         outcome: Outcome,
     ) -> Outcome {
         match unless_spilled(source, &outcome) {
-            Some(cause) => self.refuse(source, delivery, cause.of_event(id), outcome),
+            Some(cause) => self.record_rejection(source, delivery, cause.of_event(id), outcome),
             None => outcome,
         }
     }
 
-    /// Like [`Self::told`], for an event that could not be spilled.
-    pub(super) fn not_spilled(
+    /// Like [`Self::record_outcome`], for an event that could not be spilled.
+    pub(super) fn record_spill_failure(
         &self,
         source: &Source,
         delivery: &Delivery,
@@ -60,7 +82,7 @@ impl<B: Backend> Gateway<B> {
         outcome: Outcome,
     ) -> Outcome {
         let cause = match outcome {
-            Outcome::Unavailable => Some(logged(
+            Outcome::Unavailable => Some(log_rejection(
                 source,
                 "unavailable",
                 "the event could not be spilled: the payload store is full or failing",
@@ -68,14 +90,14 @@ impl<B: Backend> Gateway<B> {
             _ => cause(source, &outcome),
         };
         match cause {
-            Some(cause) => self.refuse(source, delivery, cause.of_event(id), outcome),
+            Some(cause) => self.record_rejection(source, delivery, cause.of_event(id), outcome),
             None => outcome,
         }
     }
 
-    /// Like [`Self::told`], for a duplicate that has already dropped its request. `arrival` is the delivery's id and
+    /// Like [`Self::record_outcome`], for a duplicate that has already dropped its request. `arrival` is the delivery's id and
     /// arrival time.
-    pub(super) fn told_copy(
+    pub(super) fn record_follower_outcome(
         &self,
         source: &Source,
         arrival: (Uuid, u64),
@@ -128,12 +150,12 @@ fn cause(source: &Source, outcome: &Outcome) -> Option<RejectCause> {
         }
         _ => return None,
     };
-    Some(logged(source, kind, reason))
+    Some(log_rejection(source, kind, reason))
 }
 
 /// Logs a temporary rejection, subject to sampling, and returns its cause.
 #[cold]
-fn logged(source: &Source, kind: &'static str, reason: &str) -> RejectCause {
+fn log_rejection(source: &Source, kind: &'static str, reason: &str) -> RejectCause {
     if let Some(line) = source.metrics.refused(kind) {
         let left_out = line.left_out;
         tracing::info!(target: target::PIPELINE, kind, reason, left_out, "refused for now");

@@ -15,16 +15,17 @@ use hookgate_backend::store::{Claim, ClaimStore, Replication, Settlement, StoreE
 use hookgate_telemetry::Step;
 use tokio::time::{Instant, timeout};
 
+use super::acceptor::{Acceptor, StepResult};
+use super::event::PendingEvent;
 use super::identify::Recurrence;
 use super::timing::Backoff;
-use super::{Gateway, PendingEvent, StepResult};
 use crate::tenants::{ClaimOutage, Source};
 
 /// The maximum number of pending settlements, at about 500 bytes each. Further failed settlements are not retried.
-const MOST: usize = 16_384;
+const MAX_PENDING: usize = 16_384;
 
 /// The number of settlements that are retried concurrently, so that the backlog clears soon after an outage.
-const AT_ONCE: usize = 16;
+const RETRY_CONCURRENCY: usize = 16;
 
 /// How long pending settlements are still retried during a graceful shutdown.
 pub(super) const DRAIN: Duration = Duration::from_secs(30);
@@ -34,9 +35,9 @@ pub(super) const DRAIN: Duration = Duration::from_secs(30);
 pub(super) struct PendingSettlements {
     table: DashMap<String, PendingSettlement>,
     /// True while a task retries the settlements.
-    is_tried: AtomicBool,
+    is_retrying: AtomicBool,
     /// True once a graceful shutdown has started.
-    pub(super) drains: AtomicBool,
+    pub(super) is_draining: AtomicBool,
 }
 
 #[derive(Clone)]
@@ -58,7 +59,7 @@ impl PendingSettlements {
     }
 }
 
-impl<B: Backend> Gateway<B> {
+impl<B: Backend> Acceptor<B> {
     /// Records in the claim store that the message is in the queue. If that fails, schedules retries in the background.
     pub(super) async fn settle(
         self: &Arc<Self>,
@@ -72,7 +73,7 @@ impl<B: Backend> Gateway<B> {
                 .step(&source.metrics, Step::Settle, started.elapsed());
             return;
         }
-        if self.unsettled.table.len() >= MOST {
+        if self.unsettled.table.len() >= MAX_PENDING {
             return self.give_up(&settlement.key);
         }
         let until = started + self.timing.settle_for;
@@ -80,10 +81,10 @@ impl<B: Backend> Gateway<B> {
         self.unsettled
             .table
             .insert(key, PendingSettlement { claim, until });
-        if !self.unsettled.is_tried.swap(true, Ordering::SeqCst) {
-            let gateway = Arc::clone(self);
+        if !self.unsettled.is_retrying.swap(true, Ordering::SeqCst) {
+            let acceptor = Arc::clone(self);
             self.tasks
-                .spawn(async move { gateway.settle_the_rest().await });
+                .spawn(async move { acceptor.retry_settlements().await });
         }
     }
 
@@ -98,7 +99,7 @@ impl<B: Backend> Gateway<B> {
                 "timed out waiting for a response".into(),
             ))
         })?;
-        self.store_breaker.record_success();
+        self.outages.store_breaker.record_success();
         self.outages.store_succeeded();
         if kept == Replication::ByTooFew {
             self.telemetry.unreplicated();
@@ -112,21 +113,21 @@ impl<B: Backend> Gateway<B> {
     }
 
     /// Retries pending settlements until none are left.
-    async fn settle_the_rest(self: Arc<Self>) {
+    async fn retry_settlements(self: Arc<Self>) {
         let store = self.backend.store();
         let mut pause = Backoff::new(self.timing.backoff);
         let mut drain: Option<Instant> = None;
         loop {
-            if self.unsettled.drains.load(Ordering::SeqCst) {
+            if self.unsettled.is_draining.load(Ordering::SeqCst) {
                 drain.get_or_insert_with(|| Instant::now() + DRAIN.min(self.timing.settle_for));
             }
             self.round(store, drain).await;
             if self.unsettled.table.is_empty() {
-                self.unsettled.is_tried.store(false, Ordering::SeqCst);
+                self.unsettled.is_retrying.store(false, Ordering::SeqCst);
                 // Check again: a settlement that was added just before the flag was cleared relies on this task to
                 // retry it.
                 let is_needed = !self.unsettled.table.is_empty();
-                if !is_needed || self.unsettled.is_tried.swap(true, Ordering::SeqCst) {
+                if !is_needed || self.unsettled.is_retrying.swap(true, Ordering::SeqCst) {
                     return;
                 }
             }
@@ -140,7 +141,7 @@ impl<B: Backend> Gateway<B> {
         let waiting: Vec<_> = waiting
             .map(|entry| (entry.key().clone(), entry.value().clone()))
             .collect();
-        for some in waiting.chunks(AT_ONCE) {
+        for some in waiting.chunks(RETRY_CONCURRENCY) {
             let tries = some.iter().map(|(key, waiting)| async move {
                 let PendingSettlement { claim, until } = waiting;
                 let settlement = Settlement {
@@ -160,13 +161,13 @@ impl<B: Backend> Gateway<B> {
             let settled = join_all(tries).await;
             // If the whole chunk failed, the store is probably still down, so leave the rest for a later round.
             if !settled.contains(&true) && drain.is_none() {
-                return self.end_the_late(&waiting);
+                return self.abandon_expired(&waiting);
             }
         }
     }
 
     /// Abandons the settlements whose deadline has passed, without calling the claim store.
-    fn end_the_late(&self, waiting: &[(String, PendingSettlement)]) {
+    fn abandon_expired(&self, waiting: &[(String, PendingSettlement)]) {
         let now = Instant::now();
         for (key, waiting) in waiting.iter().filter(|(_, waiting)| now >= waiting.until) {
             if self.unsettled.table.contains_key(key) {
@@ -179,21 +180,25 @@ impl<B: Backend> Gateway<B> {
     /// Checks a delivery against the pending settlements, and ends it as a duplicate if its event is accepted but not
     /// settled yet. For a redelivery, writes the pending settlement first, because the claim store must have recorded
     /// the previous message before another is sent for the same key.
-    pub(super) async fn settle_first(
+    pub(super) async fn check_pending_settlement(
         &self,
         store: &B::Store,
-        work: &PendingEvent,
+        pending: &PendingEvent,
     ) -> Result<(), StepResult> {
-        let Some(claim) = self.unsettled.find(work.key.claim_key()) else {
+        let Some(claim) = self.unsettled.find(pending.key.claim_key()) else {
             return Ok(());
         };
-        match self.known(work, &claim) {
-            Recurrence::Copy => return Err(StepResult::Ended(self.duplicate(work, claim))),
+        match self.identifier.classify(pending, &claim) {
+            Recurrence::Duplicate => {
+                return Err(StepResult::Finished(
+                    self.identifier.duplicate(pending, claim),
+                ));
+            }
             Recurrence::OtherEvent => return Err(StepResult::OtherEvent),
             Recurrence::Redelivery => {}
         }
         let settlement = Settlement {
-            key: work.key.claim_key().to_owned(),
+            key: pending.key.claim_key().to_owned(),
             claim,
         };
         match self.try_settle(store, &settlement).await {
@@ -203,8 +208,8 @@ impl<B: Backend> Gateway<B> {
             }
             // This source may send without the claim store. If the store is still down, the claim step will report
             // that.
-            Err(_) if work.source.policy.claim_outage == ClaimOutage::Forward => Ok(()),
-            Err(error) => Err(StepResult::Ended(self.outages.store_failed(&error))),
+            Err(_) if pending.source.policy.claim_outage == ClaimOutage::Forward => Ok(()),
+            Err(error) => Err(StepResult::Finished(self.outages.store_failed(&error))),
         }
     }
 }

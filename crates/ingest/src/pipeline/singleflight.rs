@@ -23,7 +23,7 @@ pub(super) enum LeaderProgress {
     /// The leader is waiting for another process that owns the event's claim.
     Waiting,
     /// The leader has finished with this outcome.
-    Ended(Outcome),
+    Finished(Outcome),
 }
 
 /// The state that a leader publishes to its followers.
@@ -31,7 +31,7 @@ pub(super) enum LeaderProgress {
 struct LeaderStatus {
     progress: LeaderProgress,
     /// How many times the leader has switched to a different event key.
-    moves: u32,
+    key_changes: u32,
 }
 
 /// A handle for awaiting a leader's outcome.
@@ -40,12 +40,12 @@ pub(super) struct PendingOutcome(watch::Receiver<LeaderStatus>);
 impl PendingOutcome {
     /// Waits for the leader's outcome. Returns the leader's current progress if the deadline passes first, or `None` if
     /// the leader ended without an outcome.
-    pub(super) async fn by(mut self, deadline: Instant) -> Option<LeaderProgress> {
+    pub(super) async fn wait_until(mut self, deadline: Instant) -> Option<LeaderProgress> {
         let ended = self
             .0
-            .wait_for(|seen| matches!(seen.progress, LeaderProgress::Ended(_)));
+            .wait_for(|status| matches!(status.progress, LeaderProgress::Finished(_)));
         let ended = timeout_at(deadline, ended).await;
-        let ended = ended.map(|seen| seen.ok().map(|seen| seen.progress.clone()));
+        let ended = ended.map(|status| status.ok().map(|status| status.progress.clone()));
         ended.unwrap_or_else(|_| Some(self.0.borrow().progress.clone()))
     }
 }
@@ -57,9 +57,9 @@ pub(super) struct SingleFlight {
 }
 
 struct LeaderEntry {
-    seen: watch::Receiver<LeaderStatus>,
+    status: watch::Receiver<LeaderStatus>,
     /// How many times the leader had switched keys before it took this entry.
-    moves: u32,
+    key_changes: u32,
     fingerprint: Fingerprint,
 }
 
@@ -69,15 +69,18 @@ pub(super) struct LeaderHandle {
     pub(super) outcome: PendingOutcome,
     /// The digest of the leader's content.
     pub(super) fingerprint: Fingerprint,
-    moves: u32,
+    key_changes: u32,
 }
 
 impl LeaderHandle {
     /// Waits until the leader has released its event key. Returns false if the deadline passes first.
-    pub(super) async fn leaves(mut self, deadline: Instant) -> bool {
+    pub(super) async fn wait_for_release(mut self, deadline: Instant) -> bool {
         // The wait also ends when the channel closes. The leader drops the channel's sender only after it has removed
         // its table entry.
-        let left = self.outcome.0.wait_for(|seen| seen.moves > self.moves);
+        let left = self
+            .outcome
+            .0
+            .wait_for(|status| status.key_changes > self.key_changes);
         timeout_at(deadline, left).await.is_ok()
     }
 }
@@ -87,7 +90,7 @@ pub(super) enum FlightRole {
     /// This delivery processes the event.
     Leader {
         /// The guard for this delivery's table entry.
-        place: LeaderGuard,
+        guard: LeaderGuard,
         /// The outcome that this delivery will publish.
         outcome: PendingOutcome,
     },
@@ -113,60 +116,60 @@ impl SingleFlight {
     }
 
     /// Registers a delivery as the leader for its event key, or as a follower if the key already has a leader.
-    pub(super) fn enter(&self, who: &LeaderId<'_>) -> FlightRole {
-        let (publish, seen) = watch::channel(LeaderStatus {
+    pub(super) fn enter(&self, id: &LeaderId<'_>) -> FlightRole {
+        let (publish, status) = watch::channel(LeaderStatus {
             progress: LeaderProgress::Working,
-            moves: 0,
+            key_changes: 0,
         });
-        match self.seat(who, &seen) {
+        match self.try_insert(id, &status) {
             Err(other) => FlightRole::Follower(other),
-            Ok(seat) => FlightRole::Leader {
-                place: LeaderGuard {
-                    seat: Some(seat),
+            Ok(entry) => FlightRole::Leader {
+                guard: LeaderGuard {
+                    entry: Some(entry),
                     publish,
                 },
-                outcome: PendingOutcome(seen),
+                outcome: PendingOutcome(status),
             },
         }
     }
 
     /// Moves a leader to a different event key. If that key already has a leader, returns a handle for following it.
-    pub(super) fn moves(
+    pub(super) fn change_key(
         &self,
-        place: &mut LeaderGuard,
-        who: &LeaderId<'_>,
+        guard: &mut LeaderGuard,
+        id: &LeaderId<'_>,
     ) -> Result<(), LeaderHandle> {
-        place.seat = None;
-        place.publish.send_modify(|seen| seen.moves += 1);
-        place.seat = Some(self.seat(who, &place.publish.subscribe())?);
+        guard.entry = None;
+        guard.publish.send_modify(|status| status.key_changes += 1);
+        guard.entry = Some(self.try_insert(id, &guard.publish.subscribe())?);
         Ok(())
     }
 
-    fn seat(
+    fn try_insert(
         &self,
-        who: &LeaderId<'_>,
-        seen: &watch::Receiver<LeaderStatus>,
+        id: &LeaderId<'_>,
+        status: &watch::Receiver<LeaderStatus>,
     ) -> Result<EntryGuard, LeaderHandle> {
-        match self.table.entry(who.key.to_owned()) {
+        match self.table.entry(id.key.to_owned()) {
             Entry::Occupied(leader) => {
                 let leader = leader.get();
                 Err(LeaderHandle {
-                    outcome: PendingOutcome(leader.seen.clone()),
+                    outcome: PendingOutcome(leader.status.clone()),
                     fingerprint: leader.fingerprint,
-                    moves: leader.moves,
+                    key_changes: leader.key_changes,
                 })
             }
             Entry::Vacant(vacant) => {
                 vacant.insert(LeaderEntry {
-                    seen: seen.clone(),
-                    moves: seen.borrow().moves,
-                    fingerprint: who.fingerprint,
+                    status: status.clone(),
+                    key_changes: status.borrow().key_changes,
+                    fingerprint: id.fingerprint,
                 });
                 self.load.begins();
                 Ok(EntryGuard {
                     table: Arc::clone(&self.table),
                     load: Arc::clone(&self.load),
-                    key: who.key.to_owned(),
+                    key: id.key.to_owned(),
                 })
             }
         }
@@ -190,27 +193,28 @@ impl Drop for EntryGuard {
 /// Holds a leader's table entry until dropped. The field order matters: the entry must be removed before the channel
 /// closes and wakes the deliveries that wait for the key.
 pub(super) struct LeaderGuard {
-    seat: Option<EntryGuard>,
+    entry: Option<EntryGuard>,
     publish: watch::Sender<LeaderStatus>,
 }
 
 impl LeaderGuard {
     /// Publishes the outcome to all waiting deliveries. The table entry remains until the guard is dropped.
     pub(super) fn publish(&self, outcome: Outcome) {
-        self.tell(LeaderProgress::Ended(outcome));
+        self.set_progress(LeaderProgress::Finished(outcome));
     }
 
     /// Reports that the leader is waiting for another process that owns the event's claim.
-    pub(super) fn waits(&self) {
-        self.tell(LeaderProgress::Waiting);
+    pub(super) fn set_waiting(&self) {
+        self.set_progress(LeaderProgress::Waiting);
     }
 
     /// Reports that this process now owns the event's claim.
-    pub(super) fn works(&self) {
-        self.tell(LeaderProgress::Working);
+    pub(super) fn set_working(&self) {
+        self.set_progress(LeaderProgress::Working);
     }
 
-    fn tell(&self, progress: LeaderProgress) {
-        self.publish.send_modify(|seen| seen.progress = progress);
+    fn set_progress(&self, progress: LeaderProgress) {
+        self.publish
+            .send_modify(|status| status.progress = progress);
     }
 }

@@ -7,104 +7,51 @@ pub(super) mod record;
 
 use std::sync::Arc;
 
-use hookgate_backend::Backend;
-use hookgate_backend::failpoint;
+use hookgate_backend::{Backend, failpoint};
 use hookgate_telemetry::target;
 
+use super::event::PendingEvent;
+use super::large::CopyBudget;
 use super::offload::blocking;
-use super::{Gateway, PendingEvent};
+use super::{Gateway, MessageBuilder};
 use crate::outcome::{Outcome, OverloadLimit};
-use crate::spill::{SpillEntry, SpillStatus, group_digest};
-use crate::tenants::{ClaimOutage, Source};
+use crate::spill::{SpillEntry, SpillIndex, SpillStatus, group_digest};
 
 /// The `Retry-After` for a tenant whose spill is full, in seconds.
 const RETRY_AFTER: std::ops::RangeInclusive<u64> = 30..=90;
 
-impl<B: Backend> Gateway<B> {
-    /// Returns the totals of the spill, or `None` without a payload store.
-    pub fn spill_status(&self) -> Option<SpillStatus> {
-        self.payloads
-            .as_ref()
-            .map(|_| self.spill.status(self.clock.wall_ms()))
-    }
+/// The events that wait in the payload store.
+#[derive(Default)]
+pub(super) struct Spill {
+    pub(super) index: SpillIndex,
+    /// Separate from the budget for base64: a body may need both kinds of copy, so one budget could deadlock.
+    copies: CopyBudget,
+}
 
-    /// Queues an event, or spills it if that fails and its source allows it. An event is also spilled while earlier ones wait
-    /// in the spill, even if the source's `overload` has changed since.
-    pub(super) async fn join_or_spill(
-        self: &Arc<Self>,
-        source: &Source,
-        mut work: PendingEvent,
-    ) -> Outcome {
-        let is_blocked = self.spill.blocks(
-            (&source.tenant, &source.name),
-            &work.group,
-            work.delivery.received_at,
-        );
-        if !is_blocked {
-            let deadline = work.deadline;
-            if !source.policy.spills {
-                return self.join(source, work, deadline).await;
-            }
-            // This leaves time for the write, but is later than a takeover or a send without a claim.
-            let deadline = deadline - source.policy.answer_deadline * 2 / 5;
-            let outcome = self.join(source, work.clone(), deadline).await;
-            if !outcome.can_spill() {
-                return outcome;
-            }
-            work.flags.possible_duplicate |= source.policy.claim_outage != ClaimOutage::Reject;
-        }
-        let spill = Box::pin(Arc::clone(self).spill(work, is_blocked));
-        self.detached(spill).await.unwrap_or(Outcome::Unavailable)
-    }
-
-    /// An event that `is_blocked` has not tried the queue. It does so if it cannot be spilled and its group's order allows it.
-    async fn spill(self: Arc<Self>, work: PendingEvent, is_blocked: bool) -> Outcome {
-        let source = &work.source;
-        let Err(refusal) = self.write_spill(work.clone()).await else {
-            self.telemetry.payloads.spilled.inc();
-            if let Some(line) = source.metrics.refused("spilled") {
-                tracing::info!(target: target::PIPELINE, left_out = line.left_out, "spilled");
-            }
-            return Outcome::Accepted(work.response);
-        };
-        if is_blocked
-            && !self
-                .spill
-                .has_group((&source.tenant, &source.name), &work.group)
-        {
-            let outcome = self.join(source, work.clone(), work.deadline).await;
-            if !outcome.can_spill() {
-                return outcome;
-            }
-        }
-        self.telemetry.payloads.rejected.inc();
-        if let Outcome::Overloaded { limit, .. } = &refusal {
-            self.telemetry.limited(&source.metrics, limit.name());
-        }
-        self.not_spilled(source, &work.delivery, self.recorded_id(&work), refusal)
-    }
-
-    async fn write_spill(self: &Arc<Self>, work: PendingEvent) -> Result<(), Outcome> {
-        let (store, gateway) = (
-            self.payloads.as_ref().ok_or(Outcome::Unavailable)?,
-            Arc::clone(self),
-        );
-        let size = work.delivery.body.len();
-        let _copy = self.spill_copies.reserve(size).await;
-        let (bytes, work) = blocking(size, move || {
+impl Spill {
+    async fn write(
+        &self,
+        messages: &Arc<MessageBuilder>,
+        pending: PendingEvent,
+    ) -> Result<(), Outcome> {
+        let store = messages.payloads.as_ref().ok_or(Outcome::Unavailable)?;
+        let messages = Arc::clone(messages);
+        let size = pending.delivery.body.len();
+        let _copy = self.copies.reserve(size).await;
+        let (bytes, pending) = blocking(size, move || {
             // An event that the queue would never take must not get a 2xx.
-            gateway.message(&work, &work.first_grant("", 0), true)?;
-            Ok((record::encode(&work), work))
+            messages.build(&pending, &pending.first_grant("", 0), true)?;
+            Ok((record::encode(&pending), pending))
         })
         .await??;
-        let source = &work.source;
+        let source = &pending.source;
         let names = (source.tenant.clone(), source.name.clone());
         let entry = SpillEntry {
-            delivery: work.delivery.id,
-            group: group_digest(&work.group),
+            delivery: pending.delivery.id,
+            group: group_digest(&pending.group),
             size: bytes.len() as u64,
         };
-        if !self.spill.reserve(
+        if !self.index.reserve(
             &source.tenant,
             entry,
             source.quota.limits.max_spill.unwrap_or(u64::MAX),
@@ -116,9 +63,55 @@ impl<B: Backend> Gateway<B> {
         }
         failpoint::here(failpoint::BEFORE_SPILL);
         let written = store.put(&entry.key(&names), bytes).await;
-        self.spill.finish_write(names, entry, written.is_ok());
+        self.index.finish_write(names, entry, written.is_ok());
         written.map_err(|_| Outcome::Unavailable)?;
         failpoint::here(failpoint::AFTER_SPILL);
         Ok(())
+    }
+}
+
+impl<B: Backend> Gateway<B> {
+    /// Returns the totals of the spill, or `None` without a payload store.
+    pub fn spill_status(&self) -> Option<SpillStatus> {
+        self.messages
+            .payloads
+            .as_ref()
+            .map(|_| self.spill.index.status(self.clock.wall_ms()))
+    }
+
+    /// An event that `is_blocked` has not tried the queue. It does so if it cannot be spilled and its group's order allows it.
+    pub(super) async fn spill(self: Arc<Self>, pending: PendingEvent, is_blocked: bool) -> Outcome {
+        let source = &pending.source;
+        let Err(refusal) = self.spill.write(&self.messages, pending.clone()).await else {
+            self.telemetry.payloads.spilled.inc();
+            if let Some(line) = source.metrics.refused("spilled") {
+                tracing::info!(target: target::PIPELINE, left_out = line.left_out, "spilled");
+            }
+            return Outcome::Accepted(pending.response);
+        };
+        if is_blocked
+            && !self
+                .spill
+                .index
+                .has_group((&source.tenant, &source.name), &pending.group)
+        {
+            let outcome = self
+                .acceptor
+                .join(source, pending.clone(), pending.deadline)
+                .await;
+            if !outcome.can_spill() {
+                return outcome;
+            }
+        }
+        self.telemetry.payloads.rejected.inc();
+        if let Outcome::Overloaded { limit, .. } = &refusal {
+            self.telemetry.limited(&source.metrics, limit.name());
+        }
+        self.log.record_spill_failure(
+            source,
+            &pending.delivery,
+            self.log.recorded_id(&pending),
+            refusal,
+        )
     }
 }

@@ -1,15 +1,19 @@
 //! Tests the steps of the delivery protocol, with a fake plugin and in-process backends.
 
+use std::num::NonZeroU32;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
 use hookgate_backend::MemoryPair;
-use hookgate_backend::delivery::{EventPart, RejectKind, Rejection, Verdict};
+use hookgate_backend::delivery::{
+    Event, EventPart, Fingerprint, Message, RejectKind, Rejection, Response, Verdict,
+};
 use hookgate_backend::queue::{Browse, EventQueue, QueueError, SendResult, StoredMessage};
 use hookgate_backend::store::memory::MemoryStore;
 use hookgate_backend::store::{
-    ClaimRequest, ClaimResult, ClaimStore, Release, ReopenRequest, Replication, Settlement,
+    Claim, ClaimRequest, ClaimResult, ClaimState, ClaimStore, ClaimToken, ContentDigests, Release,
+    ReopenRequest, Replication, Settlement,
 };
 use hookgate_embedded::Embedded;
 use hookgate_plugin_host::PluginFault;
@@ -20,7 +24,8 @@ use http::{HeaderMap, Method};
 use super::*;
 use crate::rejects::RejectedDelivery;
 use crate::tenants::{
-    ClaimOutage, IdentityRules, InFlightPolicy, NoEventId, RepeatPolicy, SourcePolicy, TenantQuota,
+    ClaimOutage, IdentityRules, InFlightPolicy, NoEventId, RepeatPolicy, SameIdPolicy,
+    SourcePolicy, TenantQuota,
 };
 use crate::testing::{FakePlugin, NOON, event, policy, source};
 
@@ -70,6 +75,19 @@ impl<B: Backend> TestGateway<B> {
         }
     }
 
+    /// Replaces the gateway with one that has the same backend and the settings that `change` makes.
+    fn reconfigure(&mut self, change: impl FnOnce(&mut GatewayBuilder<B>)) {
+        let old = &self.gateway;
+        let mut builder = GatewayBuilder::new(
+            Arc::clone(&old.backend),
+            Arc::clone(&old.clock),
+            Arc::clone(&old.telemetry),
+            old.timing.clone(),
+        );
+        change(&mut builder);
+        self.gateway = Arc::new(builder.build());
+    }
+
     fn says(&self, verdict: Result<Verdict, PluginFault>) {
         self.plugin.says(verdict);
     }
@@ -114,7 +132,7 @@ impl<B: Backend> TestGateway<B> {
     /// Returns the distinct status and kind of the recorded rejections. They are sorted alphabetically, because the
     /// test clock does not advance between them.
     fn rejects(&self) -> Vec<String> {
-        let kept = self.gateway.rejects.newest().into_iter();
+        let kept = self.gateway.log.rejects.newest().into_iter();
         let kind =
             |it: &RejectedDelivery| serde_json::json!(it)["kind"].as_str().unwrap().to_owned();
         let mut all: Vec<_> = kept
@@ -369,7 +387,7 @@ async fn of_a_flood_of_bad_signatures_only_some_requests_are_kept() {
     rig.says(Ok(Verdict::Reject(rejection)));
     let is_bare = |reject: &Arc<RejectedDelivery>| reject.request.is_none();
     let mut sent = 0;
-    while !rig.gateway.rejects.newest().iter().any(is_bare) {
+    while !rig.gateway.log.rejects.newest().iter().any(is_bare) {
         for _ in 0..100 {
             rig.deliver("{}").await;
         }
@@ -377,7 +395,7 @@ async fn of_a_flood_of_bad_signatures_only_some_requests_are_kept() {
         assert!(sent < 100_000, "each request is kept");
     }
     assert!(sent > 5000, "{sent}");
-    assert!(!rig.gateway.rejects.newest().iter().all(is_bare));
+    assert!(!rig.gateway.log.rejects.newest().iter().all(is_bare));
 }
 
 #[tokio::test]
@@ -410,7 +428,7 @@ async fn a_message_above_the_queues_limit_is_refused_and_can_be_delivered_once_i
             max_message,
             ..QueueLimits::default()
         };
-        rig.gateway.queue_limits.store(Arc::new(limits));
+        rig.gateway.messages.queue_limits.store(Arc::new(limits));
     };
     takes(100);
     assert_eq!(rig.deliver("{}").await, Outcome::TooLarge);
@@ -688,7 +706,7 @@ async fn a_delivery_of_an_event_in_flight_elsewhere_is_told_to_come_again_at_its
     assert_eq!(started.elapsed(), rig.policy.answer_deadline);
     assert!(rig.messages().is_empty());
     // The follower dropped its request before waiting, so only one rejection includes the request.
-    let kept = rig.gateway.rejects.newest();
+    let kept = rig.gateway.log.rejects.newest();
     let kept = kept.iter().map(|it| (it.status, it.request.is_some()));
     let mut kept: Vec<_> = kept.collect();
     kept.sort_unstable();

@@ -8,29 +8,29 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use hookgate_backend::Backend;
 use hookgate_backend::delivery::Message;
-use hookgate_backend::failpoint;
 use hookgate_backend::queue::{EventQueue, QueueError, SendResult};
 use hookgate_backend::store::{
     Claim, ClaimRequest, ClaimResult, ClaimStore, ClaimToken, Grant, Lease, Release, ReopenRequest,
     Settlement, StoreError,
 };
+use hookgate_backend::{Backend, failpoint};
 use hookgate_process::clock::{Deadline, millis};
 use hookgate_telemetry::Step;
 use tokio::time::{Instant, timeout};
 
+use super::acceptor::{Acceptor, StepResult};
+use super::event::PendingEvent;
 use super::identify::Recurrence;
 use super::singleflight::LeaderGuard;
 use super::timing::{Backoff, DeadlineExceeded};
-use super::{Gateway, PendingEvent, StepResult};
 use crate::outcome::Outcome;
 use crate::tenants::{ClaimOutage, InFlightPolicy, SameIdPolicy};
 
 /// The reason why a delivery did not obtain the claim.
 enum ClaimFailure {
     /// The delivery already has an outcome, or its key belongs to a different event.
-    Ended(StepResult),
+    Finished(StepResult),
     /// The claim store failed. Includes the accepted record that the store returned before the failure, if any.
     Outage(StoreError, Option<Box<Claim>>),
 }
@@ -43,41 +43,42 @@ struct SendFailure {
     definite: bool,
 }
 
-impl<B: Backend> Gateway<B> {
-    /// Claims the event, sends its message, publishes the outcome, and then settles the claim. Returns `work` as the
+impl<B: Backend> Acceptor<B> {
+    /// Claims the event, sends its message, publishes the outcome, and then settles the claim. Returns `pending` as the
     /// error if its key belongs to an event with different content.
     pub(super) async fn claim_and_send(
         self: &Arc<Self>,
-        mut work: PendingEvent,
-        place: &LeaderGuard,
+        mut pending: PendingEvent,
+        guard: &LeaderGuard,
     ) -> Result<(), PendingEvent> {
-        let (store, queue) = (self.backend.store(), self.backend.queue());
-        let lease = match self.own(store, queue, &mut work, place).await {
+        let store = self.backend.store();
+        let queue = self.backend.queue();
+        let lease = match self.acquire_lease(store, queue, &mut pending, guard).await {
             Ok(lease) => lease,
-            Err(StepResult::OtherEvent) => return Err(work),
-            Err(StepResult::Ended(outcome)) => {
-                place.publish(outcome);
+            Err(StepResult::OtherEvent) => return Err(pending),
+            Err(StepResult::Finished(outcome)) => {
+                guard.publish(outcome);
                 return Ok(());
             }
-            Err(StepResult::Goes) => return Ok(()),
+            Err(StepResult::Continue) => return Ok(()),
         };
         failpoint::here(failpoint::AFTER_CLAIM);
-        match self.enqueue(queue, &work, &lease).await {
+        match self.enqueue(queue, &pending, &lease).await {
             Ok(grant) => {
                 failpoint::here(failpoint::AFTER_SEND);
-                let outcome = Outcome::Accepted(work.response.clone());
-                self.watch_ids(&work, &outcome);
-                place.publish(outcome);
+                let outcome = Outcome::Accepted(pending.response.clone());
+                self.identifier.detect_unstable_id(&pending, &outcome);
+                guard.publish(outcome);
                 failpoint::here(failpoint::BEFORE_SETTLE);
-                let claim = self.accepted_claim(&work, &grant, lease.token);
-                let source = Arc::clone(&work.source);
+                let claim = self.accepted_claim(&pending, &grant, lease.token);
+                let source = Arc::clone(&pending.source);
                 // An event that was sent without a claim is settled under two keys: the key for its id, and the
                 // id-and-content key that it was sent under.
-                let distinct =
-                    (work.key.claim_key() != lease.key).then(|| work.key.claim_key().to_owned());
+                let distinct = (pending.key.claim_key() != lease.key)
+                    .then(|| pending.key.claim_key().to_owned());
                 // Release the body and its share of the memory budget now, because settling may take as long as a store
                 // outage.
-                drop(work);
+                drop(pending);
                 let distinct = distinct.map(|key| Settlement {
                     key,
                     claim: claim.clone(),
@@ -91,63 +92,74 @@ impl<B: Backend> Gateway<B> {
             Err(SendFailure { outcome, definite }) => {
                 failpoint::here(failpoint::BEFORE_RELEASE);
                 self.release(store, lease, definite).await;
-                place.publish(outcome);
+                guard.publish(outcome);
             }
         }
         Ok(())
     }
 
     /// Obtains a lease, which permits sending the event, or returns the result that ends this step.
-    async fn own(
+    async fn acquire_lease(
         &self,
         store: &B::Store,
         queue: &B::Queue,
-        work: &mut PendingEvent,
-        place: &LeaderGuard,
+        pending: &mut PendingEvent,
+        guard: &LeaderGuard,
     ) -> Result<Lease, StepResult> {
-        let forwards = work.source.policy.claim_outage == ClaimOutage::Forward;
-        self.settle_first(store, work).await?;
-        if forwards && self.store_breaker.should_skip(self.clock.monotonic()) {
+        let forwards = pending.source.policy.claim_outage == ClaimOutage::Forward;
+        self.check_pending_settlement(store, pending).await?;
+        if forwards
+            && self
+                .outages
+                .store_breaker
+                .should_skip(self.clock.monotonic())
+        {
             let error = StoreError::Refused(
                 "the call was skipped because the store failed less than a second ago".into(),
             );
-            self.upload(work).await.map_err(StepResult::Ended)?;
-            return Ok(self.forward(
-                queue.name_for(work.source.tenant.as_str()),
-                work,
+            self.messages
+                .upload(pending)
+                .await
+                .map_err(StepResult::Finished)?;
+            return Ok(self.lease_during_outage(
+                queue.name_for(pending.source.tenant.as_str()),
+                pending,
                 &error,
                 None,
             ));
         }
-        let look = || store.look(work.key.claim_key());
-        match self.admit(look, work).await {
-            StepResult::Goes => {}
+        let look = || store.look(pending.key.claim_key());
+        match self.admit(look, pending).await {
+            StepResult::Continue => {}
             ended => return Err(ended),
         }
-        self.upload(work).await.map_err(StepResult::Ended)?;
+        self.messages
+            .upload(pending)
+            .await
+            .map_err(StepResult::Finished)?;
         failpoint::here(failpoint::BEFORE_CLAIM);
         match self
             .claim(
                 store,
-                queue.name_for(work.source.tenant.as_str()),
-                work,
-                place,
+                queue.name_for(pending.source.tenant.as_str()),
+                pending,
+                guard,
             )
             .await
         {
             Ok(lease) => Ok(lease),
-            Err(ClaimFailure::Ended(flow)) => Err(flow),
+            Err(ClaimFailure::Finished(result)) => Err(result),
             Err(ClaimFailure::Outage(error, known)) if forwards => {
-                self.store_breaker.trip(self.clock.monotonic());
-                Ok(self.forward(
-                    queue.name_for(work.source.tenant.as_str()),
-                    work,
+                self.outages.store_breaker.trip(self.clock.monotonic());
+                Ok(self.lease_during_outage(
+                    queue.name_for(pending.source.tenant.as_str()),
+                    pending,
                     &error,
                     known.as_deref(),
                 ))
             }
             Err(ClaimFailure::Outage(error, _)) => {
-                Err(StepResult::Ended(self.outages.store_failed(&error)))
+                Err(StepResult::Finished(self.outages.store_failed(&error)))
             }
         }
     }
@@ -155,52 +167,52 @@ impl<B: Backend> Gateway<B> {
     /// Returns a lease for sending without a claim, for a source that prefers this to waiting for the claim store.
     /// Without the store there is no way to check whether another event has the same id, so the content becomes part of
     /// the key.
-    fn forward(
+    fn lease_during_outage(
         &self,
         queue: &str,
-        work: &mut PendingEvent,
+        pending: &mut PendingEvent,
         error: &StoreError,
         known: Option<&Claim>,
     ) -> Lease {
-        self.telemetry.unclaimed(&work.source.metrics);
+        self.telemetry.unclaimed(&pending.source.metrics);
         self.outages.sent_unclaimed(error);
-        let key = work.key.claim_key().to_owned();
-        if work.source.policy.same_id != SameIdPolicy::Alone && !work.by_content {
-            work.make_distinct();
+        let key = pending.key.claim_key().to_owned();
+        if pending.source.policy.same_id != SameIdPolicy::Alone && !pending.by_content {
+            pending.make_distinct();
         }
-        let mut lease = self.unclaimed(queue, work);
+        let mut lease = self.unclaimed(queue, pending);
         lease.key = key;
         lease.grant.generation = known.map_or(0, |known| known.generation.saturating_add(1));
         lease
     }
 
     /// Returns a lease that is not backed by a claim record.
-    fn unclaimed(&self, queue: &str, work: &PendingEvent) -> Lease {
-        let mut grant = work.first_grant(queue, self.clock.wall_ms());
+    fn unclaimed(&self, queue: &str, pending: &PendingEvent) -> Lease {
+        let mut grant = pending.first_grant(queue, self.clock.wall_ms());
         grant.taken_over = true;
         Lease {
-            key: work.key.claim_key().to_owned(),
+            key: pending.key.claim_key().to_owned(),
             token: ClaimToken::new(),
             grant,
-            span: Deadline::start(&self.clock, work.source.policy.lease),
+            span: Deadline::start(&self.clock, pending.source.policy.lease),
             is_claimed: false,
         }
     }
 
     /// Sends an event from a source that treats every delivery as a new event. Such an event is neither claimed nor
     /// settled.
-    pub(super) async fn send_single(&self, work: &PendingEvent, place: &LeaderGuard) {
-        if let Some(rejection) = self.admit_new(&work.source) {
-            return place.publish(rejection);
+    pub(super) async fn send_without_dedup(&self, pending: &PendingEvent, guard: &LeaderGuard) {
+        if let Some(rejection) = self.admit_new(&pending.source) {
+            return guard.publish(rejection);
         }
-        if let Err(outcome) = self.upload(work).await {
-            return place.publish(outcome);
+        if let Err(outcome) = self.messages.upload(pending).await {
+            return guard.publish(outcome);
         }
         let queue = self.backend.queue();
-        let lease = self.unclaimed(queue.name_for(work.source.tenant.as_str()), work);
-        let sent = self.enqueue(queue, work, &lease).await;
-        place.publish(match sent {
-            Ok(_) => Outcome::Accepted(work.response.clone()),
+        let lease = self.unclaimed(queue.name_for(pending.source.tenant.as_str()), pending);
+        let sent = self.enqueue(queue, pending, &lease).await;
+        guard.publish(match sent {
+            Ok(_) => Outcome::Accepted(pending.response.clone()),
             Err(unsent) => unsent.outcome,
         });
     }
@@ -210,12 +222,13 @@ impl<B: Backend> Gateway<B> {
         &self,
         store: &B::Store,
         queue: &str,
-        work: &PendingEvent,
-        place: &LeaderGuard,
+        pending: &PendingEvent,
+        guard: &LeaderGuard,
     ) -> Result<Lease, ClaimFailure> {
         let started = Instant::now();
-        let gives_up = work.waits_until(work.source.policy.claim_outage == ClaimOutage::Forward);
-        let mut request = work.claim_request(queue);
+        let retry_deadline =
+            pending.wait_deadline(pending.source.policy.claim_outage == ClaimOutage::Forward);
+        let mut request = pending.claim_request(queue);
         let mut pause = Backoff::new(self.timing.backoff);
         // The previously accepted claim, if this delivery asked the store to reopen it for a redelivery.
         let mut reopened: Option<Box<Claim>> = None;
@@ -229,18 +242,19 @@ impl<B: Backend> Gateway<B> {
                 ))
             });
             if claimed.is_ok() {
-                self.store_breaker.record_success();
+                self.outages.store_breaker.record_success();
                 self.outages.store_succeeded();
             }
             match claimed {
                 Ok(ClaimResult::Owner(mut grant)) => {
-                    place.works();
+                    guard.set_working();
                     self.telemetry
-                        .step(&work.source.metrics, Step::Claim, started.elapsed());
-                    if self.is_forgotten(&grant) {
+                        .step(&pending.source.metrics, Step::Claim, started.elapsed());
+                    if self.is_past_dedup_window(&grant) {
                         queue.clone_into(&mut grant.queue);
                     }
-                    let (key, token) = (request.key, request.token);
+                    let key = request.key;
+                    let token = request.token;
                     return Ok(Lease {
                         key,
                         token,
@@ -250,24 +264,28 @@ impl<B: Backend> Gateway<B> {
                     });
                 }
                 Ok(ClaimResult::OtherEvent) => {
-                    return Err(ClaimFailure::Ended(StepResult::OtherEvent));
+                    return Err(ClaimFailure::Finished(StepResult::OtherEvent));
                 }
                 Ok(ClaimResult::Duplicate(claim)) => {
-                    let (claim, is_done) = self.reopen(store, queue, work, claim).await?;
+                    let (claim, is_done) = self.reopen(store, queue, pending, claim).await?;
                     reopened.get_or_insert(claim);
                     // If it is unknown whether the record was reopened, the next claim attempt will find out.
-                    if !is_done && pause.before(work.deadline).await.is_err() {
-                        return Err(ClaimFailure::Ended(StepResult::Ended(Outcome::InFlight)));
+                    if !is_done && pause.before(pending.deadline).await.is_err() {
+                        return Err(ClaimFailure::Finished(StepResult::Finished(
+                            Outcome::InFlight,
+                        )));
                     }
                 }
                 Ok(ClaimResult::InFlight { owner, .. }) => {
-                    place.waits();
-                    let takes_over = self.takes_over(work);
-                    match pause.before(work.waits_until(takes_over)).await {
+                    guard.set_waiting();
+                    let takes_over = self.takes_over(pending);
+                    match pause.before(pending.wait_deadline(takes_over)).await {
                         Ok(()) => {}
                         Err(DeadlineExceeded) if takes_over => request.take_over = Some(owner),
                         Err(DeadlineExceeded) => {
-                            return Err(ClaimFailure::Ended(StepResult::Ended(Outcome::InFlight)));
+                            return Err(ClaimFailure::Finished(StepResult::Finished(
+                                Outcome::InFlight,
+                            )));
                         }
                     }
                 }
@@ -277,7 +295,7 @@ impl<B: Backend> Gateway<B> {
                 // The store is busy, or may have applied the request. The retry uses the same token, so it will
                 // recognize its own write.
                 Err(error) => {
-                    if pause.before(gives_up).await.is_err() {
+                    if pause.before(retry_deadline).await.is_err() {
                         return Err(ClaimFailure::Outage(error, reopened));
                     }
                 }
@@ -292,20 +310,22 @@ impl<B: Backend> Gateway<B> {
         &self,
         store: &B::Store,
         queue: &str,
-        work: &PendingEvent,
+        pending: &PendingEvent,
         claim: Box<Claim>,
     ) -> Result<(Box<Claim>, bool), ClaimFailure> {
-        match self.known(work, &claim) {
-            Recurrence::Copy => {
-                return Err(ClaimFailure::Ended(StepResult::Ended(
-                    self.duplicate(work, *claim),
+        match self.identifier.classify(pending, &claim) {
+            Recurrence::Duplicate => {
+                return Err(ClaimFailure::Finished(StepResult::Finished(
+                    self.identifier.duplicate(pending, *claim),
                 )));
             }
-            Recurrence::OtherEvent => return Err(ClaimFailure::Ended(StepResult::OtherEvent)),
+            Recurrence::OtherEvent => return Err(ClaimFailure::Finished(StepResult::OtherEvent)),
             Recurrence::Redelivery => {}
         }
-        if Instant::now() >= work.deadline {
-            return Err(ClaimFailure::Ended(StepResult::Ended(Outcome::InFlight)));
+        if Instant::now() >= pending.deadline {
+            return Err(ClaimFailure::Finished(StepResult::Finished(
+                Outcome::InFlight,
+            )));
         }
         let asked = ReopenRequest {
             generation: claim.generation,
@@ -313,12 +333,12 @@ impl<B: Backend> Gateway<B> {
         };
         let forgotten = timeout(
             self.timing.claim_timeout,
-            store.forget(work.key.claim_key(), &asked),
+            store.forget(pending.key.claim_key(), &asked),
         )
         .await;
         let is_done = matches!(forgotten, Ok(Ok(_)));
         match forgotten {
-            Ok(Ok(true)) => self.tell_redelivered(work),
+            Ok(Ok(true)) => self.identifier.record_redelivery(pending),
             Ok(Err(error @ StoreError::Refused(_))) => {
                 return Err(ClaimFailure::Outage(error, Some(claim)));
             }
@@ -329,15 +349,15 @@ impl<B: Backend> Gateway<B> {
 
     /// Returns whether the deduplication window has passed since the first claim, so that the recorded queue can no
     /// longer be relied on to recognize a duplicate.
-    fn is_forgotten(&self, grant: &Grant) -> bool {
+    fn is_past_dedup_window(&self, grant: &Grant) -> bool {
         self.clock.wall_ms() >= grant.first_at.saturating_add(millis(self.timing.window))
     }
 
     /// Returns whether a delivery may take over a claim whose lease has not expired. This is not allowed while the
     /// queue is unhealthy, because the owner may just be waiting for the queue and a second sender would not help.
-    fn takes_over(&self, work: &PendingEvent) -> bool {
-        work.source.policy.in_flight == InFlightPolicy::TakeOver
-            && self.queue_answers.load(Ordering::Relaxed)
+    fn takes_over(&self, pending: &PendingEvent) -> bool {
+        pending.source.policy.in_flight == InFlightPolicy::TakeOver
+            && self.outages.is_queue_responsive.load(Ordering::Relaxed)
     }
 
     /// Sends the message until the queue confirms it, using the same ids for every attempt, and returns the parameters
@@ -346,7 +366,7 @@ impl<B: Backend> Gateway<B> {
     async fn enqueue(
         &self,
         queue: &B::Queue,
-        work: &PendingEvent,
+        pending: &PendingEvent,
         lease: &Lease,
     ) -> Result<Grant, SendFailure> {
         let started = Instant::now();
@@ -357,14 +377,14 @@ impl<B: Backend> Gateway<B> {
             // Rebuild the message for each attempt. The deduplication window for an earlier owner's copy may have
             // passed in the meantime, which changes the `possible-duplicate` flag.
             let late = !lease.is_claimed || moved || self.is_late(&grant, lease.span.left());
-            let message = self.message(work, &grant, late);
+            let message = self.messages.build(pending, &grant, late);
             let message = message.map_err(|outcome| SendFailure { outcome, definite })?;
             failpoint::here(failpoint::BEFORE_SEND);
             let Err(error) = self.send(queue, &grant.queue, &message, lease).await else {
                 self.telemetry
-                    .step(&work.source.metrics, Step::Enqueue, started.elapsed());
+                    .step(&pending.source.metrics, Step::Enqueue, started.elapsed());
                 self.outages.queue_succeeded();
-                self.record_queued(work, message);
+                self.log.record_queued(pending, message);
                 return Ok(grant);
             };
             self.outages.queue_failed(&error);
@@ -375,13 +395,13 @@ impl<B: Backend> Gateway<B> {
                 QueueError::Gone(_) if !moved => {
                     moved = true;
                     queue
-                        .name_for(work.source.tenant.as_str())
+                        .name_for(pending.source.tenant.as_str())
                         .clone_into(&mut grant.queue);
                     continue;
                 }
                 // Once an attempt may have enqueued the message, ignore the response deadline and retry until the lease
                 // expires.
-                QueueError::Busy(_) => definite && Instant::now() >= work.deadline,
+                QueueError::Busy(_) => definite && Instant::now() >= pending.deadline,
                 error => error.is_definite(),
             };
             if ends {
@@ -423,7 +443,9 @@ impl<B: Backend> Gateway<B> {
             Err(QueueError::LeaseEnded | QueueError::Gone(_)) => None,
         };
         if let Some(answers) = answers {
-            self.queue_answers.store(answers, Ordering::Relaxed);
+            self.outages
+                .is_queue_responsive
+                .store(answers, Ordering::Relaxed);
             let is_throttled = matches!(sent, Err(QueueError::Busy(_)));
             self.pressure.sent(started.elapsed(), is_throttled);
         }
@@ -463,7 +485,7 @@ impl PendingEvent {
 
     /// Returns the time until which the delivery waits for another owner. A delivery that will take over stops waiting
     /// early, to leave time for sending and responding.
-    fn waits_until(&self, takes_over: bool) -> Instant {
+    fn wait_deadline(&self, takes_over: bool) -> Instant {
         let for_sending = self.source.policy.answer_deadline / 2;
         if takes_over {
             self.deadline - for_sending

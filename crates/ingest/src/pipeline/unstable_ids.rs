@@ -31,7 +31,7 @@ impl Default for RecentBodies {
 impl RecentBodies {
     /// Returns whether this source's body was recorded under a different id in the last few minutes. Does not modify
     /// the table.
-    pub(super) fn is_of_other(
+    pub(super) fn has_other_id(
         &self,
         source: (&str, &str),
         body: &[u8],
@@ -73,7 +73,8 @@ impl RecentBodies {
         let place = usize::try_from(body).unwrap_or(0) % SLOTS;
         let entry = (body >> 40) << 40 | id << 8 | epoch;
         let found = self.slots[place].swap(entry, Ordering::Relaxed);
-        let (same_body, same_id) = (found >> 40 == entry >> 40, (found >> 8) & 0xffff_ffff == id);
+        let same_body = found >> 40 == entry >> 40;
+        let same_id = (found >> 8) & 0xffff_ffff == id;
         let age = (epoch + 255 - (found & 0xff)) % 255;
         found != u64::MAX && same_body && !same_id && age <= 1
     }

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 
-use super::PreparedMessage;
+use super::event::PreparedMessage;
 
 /// The digest of a body, and its message, which lives as long as the delivery is in flight.
 type Upload = (String, Weak<PreparedMessage>);

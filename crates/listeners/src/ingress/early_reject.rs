@@ -30,7 +30,7 @@ impl<B: Backend> Ingress<B> {
         let cause = RejectCause::new(unread.kind(), &unread.reason(&self.limits, source));
         let request = RedactedRequest::unread(head, announced, Some(source));
         let reject = RejectedDelivery::new(arrival, Some(source), &outcome, cause, Some(request));
-        self.gateway.rejects.keep(reject);
+        self.gateway.log.rejects.keep(reject);
         outcome
     }
 
@@ -122,7 +122,7 @@ impl<B: Backend> Ingress<B> {
         let arrival = (delivery, self.gateway.clock.wall_ms());
         let mut reject = RejectedDelivery::new(arrival, None, outcome, cause, Some(request));
         reject.sender = Some(sender);
-        self.gateway.rejects.keep(reject);
+        self.gateway.log.rejects.keep(reject);
     }
 
     /// Searches an unknown path for the tenant and name of an existing source, and returns that source's correct path.

@@ -118,7 +118,7 @@ async fn purge(
         let name = tenant.clone();
         // Records from before the deletion are in the future if the clock was set back since.
         let now = gateway.clock.wall_ms().max(deletion.updated_at + SETTLE);
-        let history = StoreThread::spawn(gateway.history.clone())?;
+        let history = StoreThread::spawn(gateway.log.history.clone())?;
         match history
             .call(move |store| store.erase_tenant(&name, now, drop))
             .await

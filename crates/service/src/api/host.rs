@@ -23,11 +23,11 @@ use hookgate_providers::uploads::{Upload, Uploads};
 use hookgate_settings::api::ApiSettings;
 use hookgate_settings::{Role, Severity};
 use hookgate_telemetry::{Telemetry, target};
-use plugins::TenantPlugins;
 
 use super::providers;
 use crate::ActiveConfig;
 use crate::backends::Backends;
+use plugins::TenantPlugins;
 
 /// One version of the configuration, with the built-in plugins that tenants have needed since.
 pub(super) struct TenantContext {
@@ -128,7 +128,7 @@ impl TenantHost {
     }
 
     fn recorder(&self) -> Option<Recorder> {
-        Some(self.gateway.upgrade()?.history.clone())
+        Some(self.gateway.upgrade()?.log.history.clone())
     }
 
     /// Returns the plugins with which tenants are built now.
@@ -238,7 +238,7 @@ impl Host for TenantHost {
         let queue = self
             .gateway
             .upgrade()
-            .map(|gateway| gateway.queue_limits.load_full())
+            .map(|gateway| gateway.messages.queue_limits.load_full())
             .unwrap_or_default();
         let loaded = &plugins.context.active.loaded;
         let mut tenant = loaded.api_tenant(config);

@@ -106,7 +106,11 @@ async fn clocks_too_far_apart_make_the_gateway_unready_until_they_agree() {
         rig.skew.observe(0, 0, ahead, Duration::ZERO);
         monitor.take(&fine());
         assert_eq!(rig.readiness.get(), ready, "{ahead} ms");
-        let is_wrong = rig.gateway.clock_is_wrong.load(Ordering::SeqCst);
+        let is_wrong = rig
+            .gateway
+            .authenticator
+            .clock_is_wrong
+            .load(Ordering::SeqCst);
         assert_eq!(
             is_wrong, !ready,
             "by a wrong clock nothing is refused for good"
@@ -135,7 +139,7 @@ async fn what_the_queue_takes_at_most_is_followed_while_the_gateway_serves() {
             max_message,
         }),
     };
-    let holds = || rig.gateway.queue_limits.load().max_message;
+    let holds = || rig.gateway.messages.queue_limits.load().max_message;
     monitor.take(&takes(256 << 10));
     assert_eq!(
         holds(),
@@ -160,7 +164,7 @@ async fn a_ttl_found_too_short_later_is_told_and_the_gateway_stays_ready() {
             max_message: 1 << 20,
         }),
     };
-    let retained = || rig.gateway.queue_limits.load().claims_live;
+    let retained = || rig.gateway.messages.queue_limits.load().claims_live;
     assert_eq!(
         retained(),
         15 * DAY,

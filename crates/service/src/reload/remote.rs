@@ -100,7 +100,7 @@ impl AwsRefresher {
             self.renew_destinations(&live, to);
         }
         if settings.worker.history_secrets.iter().any(is_changed) {
-            history::configure(&to.gateway.history, &live.loaded, &self.fetched);
+            history::configure(&to.gateway.log.history, &live.loaded, &self.fetched);
         }
         if let Some(api) = &to.api
             && settings

@@ -35,10 +35,10 @@ pub enum IdentityError {
     /// The stores do not belong together.
     #[error("{message}")]
     Mismatch {
-/// How they differ.
-kind: StoreMismatch,
-/// The explanation for the operator.
-message: String,
+        /// How they differ.
+        kind: StoreMismatch,
+        /// The explanation for the operator.
+        message: String,
     },
     /// The parking store did not respond in time.
     #[error("the parking store did not respond in time")]

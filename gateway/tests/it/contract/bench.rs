@@ -13,6 +13,7 @@ use hookgate_embedded::Embedded;
 use hookgate_process::clock::{Clock as _, ManualClock, SharedClock};
 
 use super::{QueueBench, StoreBench, Time, WINDOW};
+
 pub use crate::aws::bench::{both as aws, dynamodb, sqs};
 
 pub async fn redis() -> impl StoreBench {

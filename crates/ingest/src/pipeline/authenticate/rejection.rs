@@ -7,7 +7,6 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use hookgate_backend::Backend;
 use hookgate_backend::delivery::redact::may_prove;
 use hookgate_backend::delivery::url::Url;
 use hookgate_backend::delivery::{Delivery, RejectKind};
@@ -17,7 +16,7 @@ use http::HeaderName;
 
 use super::{age, tolerates};
 use crate::outcome::Outcome;
-use crate::pipeline::Gateway;
+use crate::pipeline::{Authenticator, DeliveryLog};
 use crate::rejects::{RejectCause, RejectHints};
 use crate::tenants::{ReadySource, Source};
 
@@ -51,7 +50,7 @@ impl RejectHints {
             encoding,
         } = ready.plugin.explain(delivery, setup, fuel);
         let url = match &setup.public_url {
-            Some(told) => Some(delivery.shown_url(told)),
+            Some(public_url) => Some(delivery.shown_url(public_url)),
             None => signs_path.then(|| Url::of(&delivery.target).shown()),
         };
         Self {
@@ -78,7 +77,7 @@ fn credential_headers(delivery: &Delivery) -> String {
     }
 }
 
-impl<B: Backend> Gateway<B> {
+impl DeliveryLog {
     /// Rejects a delivery permanently.
     pub(in crate::pipeline) fn reject(
         &self,
@@ -90,7 +89,7 @@ impl<B: Backend> Gateway<B> {
         self.reject_with(source, delivery, kind, reason, RejectHints::default)
     }
 
-    /// Rejects a delivery permanently. `clues` computes diagnostic hints, and is called only if the rejection is
+    /// Rejects a delivery permanently. `hints` computes diagnostic hints, and is called only if the rejection is
     /// logged.
     pub(super) fn reject_with(
         &self,
@@ -98,33 +97,40 @@ impl<B: Backend> Gateway<B> {
         delivery: &Delivery,
         kind: RejectKind,
         reason: &str,
-        clues: impl FnOnce() -> RejectHints,
+        hints: impl FnOnce() -> RejectHints,
     ) -> Outcome {
         self.telemetry.rejected(&source.metrics, kind.as_str());
-        let clues = source.metrics.refused(kind.as_str()).map(|line| {
-            let clues = clues();
+        let hints = source.metrics.refused(kind.as_str()).map(|line| {
+            let hints = hints();
             tracing::info!(
                 target: target::PIPELINE,
                 kind = kind.as_str(),
                 reason,
-                url = clues.url,
-                would_fit = clues.would_fit,
-                odd_secret = clues.odd_secret,
-                encoding = clues.encoding,
-                has_headers = clues.has_headers,
+                url = hints.url,
+                would_fit = hints.would_fit,
+                odd_secret = hints.odd_secret,
+                encoding = hints.encoding,
+                has_headers = hints.has_headers,
                 left_out = line.left_out,
                 "rejected"
             );
-            clues
+            hints
         });
-        let cause = RejectCause::explained(kind.as_str(), reason, clues);
-        self.refuse(source, delivery, cause, Outcome::Rejected(kind))
+        let cause = RejectCause::explained(kind.as_str(), reason, hints);
+        self.record_rejection(source, delivery, cause, Outcome::Rejected(kind))
     }
+}
 
+impl Authenticator {
     /// Rejects a delivery whose signed timestamp is outside the source's tolerance. While this gateway's clock is known
     /// to be wrong, the rejection is temporary (503).
-    pub(super) fn stale(&self, source: &Source, delivery: &Delivery, signed_at: u64) -> Outcome {
-        let reason = how_stale(source, age(delivery, signed_at));
+    pub(super) fn reject_stale(
+        &self,
+        source: &Source,
+        delivery: &Delivery,
+        signed_at: u64,
+    ) -> Outcome {
+        let reason = describe_staleness(source, age(delivery, signed_at));
         if self.clock_is_wrong.load(Ordering::Relaxed) {
             if let Some(line) = source.metrics.refused("wrong-clock") {
                 tracing::warn!(
@@ -137,7 +143,9 @@ impl<B: Backend> Gateway<B> {
             }
             let reason = format!("{reason}, but this machine's clock is known to be wrong");
             let cause = RejectCause::new("wrong-clock", &reason);
-            return self.refuse(source, delivery, cause, Outcome::Unavailable);
+            return self
+                .log
+                .record_rejection(source, delivery, cause, Outcome::Unavailable);
         }
         let units = [
             ("milliseconds", signed_at / 1000),
@@ -146,17 +154,23 @@ impl<B: Backend> Gateway<B> {
         let unit = units
             .iter()
             .find(|(_, at)| tolerates(source, age(delivery, *at)));
-        self.reject_with(source, delivery, RejectKind::Stale, &reason, || {
-            RejectHints {
-                would_fit: unit.map(|(unit, _)| format!("with the time read as {unit}")),
-                ..RejectHints::default()
-            }
-        })
+        self.log
+            .reject_with(source, delivery, RejectKind::Stale, &reason, || {
+                RejectHints {
+                    would_fit: unit.map(|(unit, _)| format!("with the time read as {unit}")),
+                    ..RejectHints::default()
+                }
+            })
     }
 
     /// Rejects a delivery with 503 because the source's options are inconsistent, so that no delivery can succeed.
     #[cold]
-    pub(super) fn of_no_use(&self, source: &Source, delivery: &Delivery, reason: &str) -> Outcome {
+    pub(super) fn reject_misconfigured(
+        &self,
+        source: &Source,
+        delivery: &Delivery,
+        reason: &str,
+    ) -> Outcome {
         self.telemetry.rejected(&source.metrics, "configuration");
         if let Some(line) = source.metrics.refused("configuration") {
             tracing::error!(
@@ -167,7 +181,8 @@ impl<B: Backend> Gateway<B> {
             );
         }
         let cause = RejectCause::new("configuration", reason);
-        self.refuse(source, delivery, cause, Outcome::Unavailable)
+        self.log
+            .record_rejection(source, delivery, cause, Outcome::Unavailable)
     }
 
     /// Rejects a delivery for which the plugin failed to return a verdict.
@@ -178,12 +193,12 @@ impl<B: Backend> Gateway<B> {
         delivery: &Delivery,
         fault: &PluginFault,
     ) -> Outcome {
-        let refuse = |kind, outcome| {
+        let record_rejection = |kind, outcome| {
             let cause = RejectCause::new(kind, &fault.to_string());
-            self.refuse(source, delivery, cause, outcome)
+            self.log.record_rejection(source, delivery, cause, outcome)
         };
         let plugin = &ready.plugin.manifest().name;
-        let of_sender = match fault {
+        let sender_fault = match fault {
             PluginFault::TooCostly { .. } => Some((Outcome::TooLarge, "refused with 413")),
             PluginFault::Exhausted { .. } => Some((
                 Outcome::PluginFault,
@@ -191,7 +206,7 @@ impl<B: Backend> Gateway<B> {
             )),
             _ => None,
         };
-        if let Some((outcome, hint)) = of_sender {
+        if let Some((outcome, hint)) = sender_fault {
             self.telemetry.rejected(&source.metrics, fault.kind());
             if let Some(line) = source.metrics.refused(fault.kind()) {
                 tracing::warn!(
@@ -199,7 +214,7 @@ impl<B: Backend> Gateway<B> {
                     %plugin, %fault, left_out = line.left_out, "{hint}"
                 );
             }
-            return refuse(fault.kind(), outcome);
+            return record_rejection(fault.kind(), outcome);
         }
         self.telemetry.plugin_fault(plugin, fault.kind());
         if let Some(line) = source.metrics.refused("plugin-fault") {
@@ -210,14 +225,14 @@ impl<B: Backend> Gateway<B> {
             );
         }
         match fault.is_temporary() {
-            true => refuse("plugin-fault", Outcome::PluginSlow),
-            false => refuse("plugin-fault", Outcome::PluginFault),
+            true => record_rejection("plugin-fault", Outcome::PluginSlow),
+            false => record_rejection("plugin-fault", Outcome::PluginFault),
         }
     }
 }
 
 /// Describes how far a signed timestamp is in the past or future, and by how much it exceeds the source's limit.
-fn how_stale(source: &Source, age: i128) -> String {
+fn describe_staleness(source: &Source, age: i128) -> String {
     let seconds = |ms: u128| format!("{}.{} s", ms / 1000, ms % 1000 / 100);
     let (what, key, limit) = if age < 0 {
         ("in the future", "max_future", source.policy.max_future)

@@ -4,15 +4,15 @@
 //! Gateways need no coordination: if two take the same event, its claim lets only one of them send it.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::OptionFuture;
 use futures_util::{StreamExt as _, stream};
-use hookgate_backend::Backend;
-use hookgate_backend::failpoint;
 use hookgate_backend::store::{ClaimState, ClaimStore as _};
+use hookgate_backend::{Backend, failpoint};
 use hookgate_payloads::{PayloadError, PayloadStore, SPILL};
 use hookgate_process::log::LogContext;
 use hookgate_telemetry::target;
@@ -22,10 +22,12 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::record::{RecordFault, SpillRecord};
 use crate::outcome::Outcome;
+use crate::pipeline::Gateway;
+use crate::pipeline::acceptor::Acceptor;
+use crate::pipeline::event::PendingEvent;
 use crate::pipeline::offload::blocking;
 use crate::pipeline::singleflight::{FlightRole, LeaderProgress};
 use crate::pipeline::timing::Backoff;
-use crate::pipeline::{Gateway, PendingEvent};
 use crate::spill::{DAMAGED, SourceNames, SpillEntry};
 
 /// The number of a source's events in one round.
@@ -93,7 +95,7 @@ impl<B: Backend> Gateway<B> {
             .unwrap_or(u32::MAX)
             .max(1);
         let drain = Arc::new(SpillDrain {
-            store: self.payloads.clone()?,
+            store: self.messages.payloads.clone()?,
             gateway: self,
             memory: Semaphore::new(max_bytes as usize),
             max_bytes,
@@ -106,36 +108,39 @@ impl<B: Backend> Gateway<B> {
             tokio::join!(drain.poll(is_listed), drain.start_tasks());
         })
     }
+}
 
+impl<B: Backend> Acceptor<B> {
     /// Returns whether the event's claim is known to be accepted afterwards.
-    async fn queue_spilled(self: Arc<Self>, mut work: PendingEvent) -> bool {
-        let FlightRole::Leader { place, outcome } = self.running.enter(&work.who()) else {
+    async fn queue_spilled(self: Arc<Self>, mut pending: PendingEvent) -> bool {
+        let FlightRole::Leader { guard, outcome } = self.in_flight.enter(&pending.leader_id())
+        else {
             return false;
         };
-        Box::pin(self.work(work.clone(), place)).await;
+        Box::pin(self.lead(pending.clone(), guard)).await;
         if !matches!(
-            outcome.by(work.deadline).await,
-            Some(LeaderProgress::Ended(
+            outcome.wait_until(pending.deadline).await,
+            Some(LeaderProgress::Finished(
                 Outcome::Accepted(_) | Outcome::Duplicate(_)
             ))
         ) {
             return false;
         }
-        if work.is_single || self.backend.atomic().is_some() {
+        if pending.is_single || self.backend.atomic().is_some() {
             return true;
         }
         // The settlement may have failed. The claim is under a second key if the id belongs to another event.
         for _ in 0..2 {
             match timeout(
                 self.timing.claim_timeout,
-                self.backend.store().look(work.key.claim_key()),
+                self.backend.store().look(pending.key.claim_key()),
             )
             .await
             {
-                Ok(Ok(Some(claim))) if !work.is_other_than(&claim) => {
+                Ok(Ok(Some(claim))) if !pending.is_other_than(&claim) => {
                     return claim.state == ClaimState::Accepted;
                 }
-                Ok(Ok(_)) => work.make_distinct(),
+                Ok(Ok(_)) => pending.make_distinct(),
                 Ok(Err(_)) | Err(_) => break,
             }
         }
@@ -155,7 +160,7 @@ impl<B: Backend> SpillDrain<B> {
             return false;
         };
         blocking(0, move || {
-            gateway.spill.add_listed(&objects, before, is_first);
+            gateway.spill.index.add_listed(&objects, before, is_first);
         })
         .await
         .is_ok()
@@ -176,7 +181,7 @@ impl<B: Backend> SpillDrain<B> {
     async fn start_tasks(self: &Arc<Self>) {
         let mut tasks = JoinSet::new();
         loop {
-            for names in self.gateway.spill.new_sources().await {
+            for names in self.gateway.spill.index.new_sources().await {
                 tasks.spawn(Arc::clone(self).drain_source(names));
             }
             while tasks.try_join_next().is_some() {}
@@ -185,7 +190,7 @@ impl<B: Backend> SpillDrain<B> {
 
     async fn drain_source(self: Arc<Self>, names: SourceNames) {
         let (index, mut failures, mut backoff) =
-            (&self.gateway.spill, 1_u32, Backoff::new(FIRST_DELAY));
+            (&self.gateway.spill.index, 1_u32, Backoff::new(FIRST_DELAY));
         let mut stuck = Vec::new();
         loop {
             let is_full = failures.is_multiple_of(FULL_ROUND_EVERY);
@@ -248,7 +253,7 @@ impl<B: Backend> SpillDrain<B> {
             );
             match step {
                 DrainStep::Queued => queued = Some(entry),
-                DrainStep::Gone => self.gateway.spill.remove(names, entry.delivery),
+                DrainStep::Gone => self.gateway.spill.index.remove(names, entry.delivery),
                 DrainStep::Failed => return drained,
             }
             drained += 1;
@@ -288,18 +293,18 @@ impl<B: Backend> SpillDrain<B> {
             Err(PayloadError::Altered(_)) => Ok(Err(RecordFault::Damaged)),
             Err(_) => return DrainStep::Failed,
         };
-        let work = match event {
-            Ok(Ok(work)) => work,
+        let pending = match event {
+            Ok(Ok(pending)) => pending,
             Ok(Err(RecordFault::Damaged)) => return self.set_aside(&key).await,
             Ok(Err(RecordFault::Newer)) => {
-                self.gateway.outages.spill_is_newer(&key);
+                self.gateway.acceptor.outages.spill_is_newer(&key);
                 return DrainStep::Failed;
             }
             Err(_) => return DrainStep::Failed,
         };
         failpoint::here(failpoint::BEFORE_UNSPILL);
-        let attempt = Arc::clone(&self.gateway).queue_spilled(work);
-        if self.gateway.detached(attempt).await != Some(true) {
+        let attempt = Arc::clone(&self.gateway.acceptor).queue_spilled(pending);
+        if self.gateway.acceptor.detached(attempt).await != Some(true) {
             return DrainStep::Failed;
         }
         failpoint::here(failpoint::AFTER_UNSPILL);
@@ -314,7 +319,7 @@ impl<B: Backend> SpillDrain<B> {
             backoff.wait().await;
         }
         self.gateway.telemetry.payloads.drained.inc();
-        self.gateway.spill.remove(names, entry.delivery);
+        self.gateway.spill.index.remove(names, entry.delivery);
     }
 
     async fn set_aside(&self, key: &str) -> DrainStep {

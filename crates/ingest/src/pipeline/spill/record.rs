@@ -21,7 +21,8 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use crate::pipeline::{Gateway, PendingEvent};
+use crate::pipeline::Gateway;
+use crate::pipeline::event::PendingEvent;
 use crate::spill::SourceNames;
 use crate::tenants::{
     ClaimOutage, InFlightPolicy, NoEventId, RepeatPolicy, SameIdPolicy, Source, SourceHistory,
@@ -75,28 +76,29 @@ pub(super) struct SpillRecord {
     redelivery_after_ms: Option<u64>,
 }
 
-pub(super) fn encode(work: &PendingEvent) -> Bytes {
-    let (policy, identity) = (&work.source.policy, work.key.identity());
+pub(super) fn encode(pending: &PendingEvent) -> Bytes {
+    let policy = &pending.source.policy;
+    let identity = pending.key.identity();
     let (Identity::Id(id) | Identity::Distinct(id, _)) = identity;
     let record = SpillRecord {
-        message: work.first_message(),
-        body_size: work.delivery.body.len(),
-        delivery: work.delivery.id,
-        received_at: work.delivery.received_at,
+        message: pending.first_message(),
+        body_size: pending.delivery.body.len(),
+        delivery: pending.delivery.id,
+        received_at: pending.delivery.received_at,
         id: id.as_str().to_owned(),
         is_distinct: matches!(identity, Identity::Distinct(..)),
         is_id_alone: policy.same_id == SameIdPolicy::Alone,
-        by_content: work.by_content,
-        is_single: work.is_single,
-        possible_duplicate: work.flags.possible_duplicate,
-        content: work.content.digest.clone(),
-        content_of_version_1: work.content.of_version_1.clone(),
+        by_content: pending.by_content,
+        is_single: pending.is_single,
+        possible_duplicate: pending.flags.possible_duplicate,
+        content: pending.content.digest.clone(),
+        content_of_version_1: pending.content.of_version_1.clone(),
         ordering: policy.ordering,
-        ordering_key: work.event.ordering_key.clone(),
-        response: work.response.clone(),
-        is_plugin_response: work.event.response.is_some(),
-        search_fields: work.search_fields.clone(),
-        ttl_ms: millis(work.ttl),
+        ordering_key: pending.event.ordering_key.clone(),
+        response: pending.response.clone(),
+        is_plugin_response: pending.event.response.is_some(),
+        search_fields: pending.search_fields.clone(),
+        ttl_ms: millis(pending.ttl),
         redelivery_after_ms: policy.redelivery_after.map(millis),
     };
     let first_line = |digest: &str| format!("{MAGIC} {VERSION} {digest:64}\n").into_bytes();
@@ -191,7 +193,7 @@ impl SpillRecord {
             id if self.is_distinct => Identity::Distinct(id, fingerprint),
             id => Identity::Id(id),
         };
-        let mut work = PendingEvent {
+        let mut pending = PendingEvent {
             key: EventKey::new(tenant.clone(), name.clone(), identity),
             source: Arc::new(Source {
                 state: Err(UnavailableSource {
@@ -246,7 +248,9 @@ impl SpillRecord {
             prepared: None,
             _hold: Arc::new(()),
         };
-        gateway.prepare(&mut work, self.message, self.body_size);
-        Some(work)
+        gateway
+            .messages
+            .prepare(&mut pending, self.message, self.body_size);
+        Some(pending)
     }
 }

@@ -146,13 +146,14 @@ fn weak() -> TestGateway<Weak> {
 /// Returns a `Weak` gateway with water marks of 60 and 100 messages and the given queue depth.
 fn pressed(depth: u64) -> TestGateway<Weak> {
     let mut rig = weak();
-    let gateway = Arc::get_mut(&mut rig.gateway).unwrap();
     let limits = PressureLimits {
         high_water: 100,
         low_water: 60,
         ..PressureLimits::default()
     };
-    gateway.pressure.limit(limits);
+    rig.reconfigure(|gateway| {
+        gateway.pressure.limit(limits);
+    });
     deepen(&rig, depth);
     rig
 }
@@ -499,10 +500,13 @@ async fn claims_outlive_what_the_queue_keeps_where_the_policy_follows_it() {
     let mut rig = weak();
     rig.policy.claim_ttl_follows_queue = true;
     let days = |days: u64| days * 24 * 60 * 60;
-    rig.gateway.queue_limits.store(Arc::new(QueueLimits {
-        claims_live: Duration::from_secs(days(20)),
-        ..QueueLimits::default()
-    }));
+    rig.gateway
+        .messages
+        .queue_limits
+        .store(Arc::new(QueueLimits {
+            claims_live: Duration::from_secs(days(20)),
+            ..QueueLimits::default()
+        }));
     rig.event("long").await;
     let claim = rig.settled("t.s.long").await;
     assert_eq!(claim.expires_at, NOON / 1000 + days(20));
@@ -516,7 +520,9 @@ async fn claims_outlive_what_the_queue_keeps_where_the_policy_follows_it() {
 async fn a_second_clock_counts_towards_a_possible_duplicate() {
     for (skew, flagged) in [(0, false), (10, true)] {
         let mut rig = weak();
-        Arc::get_mut(&mut rig.gateway).unwrap().timing.skew = Duration::from_secs(skew);
+        rig.reconfigure(|gateway| {
+            gateway.timing.skew = Duration::from_secs(skew);
+        });
         let mine = ClaimRequest {
             key: "t.s.e1".into(),
             token: ClaimToken::new(),
@@ -628,14 +634,15 @@ async fn under_pressure_what_would_be_sent_again_is_refused_like_a_new_event() {
 async fn one_database_asks_too_whether_too_much_waits() {
     let mut rig = embedded();
     assert!(matches!(rig.deliver("{}").await, Outcome::Accepted(_)));
-    let gateway = Arc::get_mut(&mut rig.gateway).unwrap();
     let limits = PressureLimits {
         high_water: 100,
         low_water: 60,
         ..PressureLimits::default()
     };
-    gateway.pressure.limit(limits);
-    gateway.pressure.poll(Some(Ok(QueueDepth {
+    rig.reconfigure(|gateway| {
+        gateway.pressure.limit(limits);
+    });
+    rig.gateway.pressure.poll(Some(Ok(QueueDepth {
         visible: 100,
         ..QueueDepth::default()
     })));
@@ -773,7 +780,10 @@ async fn a_stale_signature_is_not_refused_for_good_while_this_clock_is_known_to_
         rig.deliver("{}").await,
         Outcome::Rejected(RejectKind::Stale)
     );
-    rig.gateway.clock_is_wrong.store(true, Ordering::SeqCst);
+    rig.gateway
+        .authenticator
+        .clock_is_wrong
+        .store(true, Ordering::SeqCst);
     assert_eq!(rig.deliver("{}").await, Outcome::Unavailable);
 }
 

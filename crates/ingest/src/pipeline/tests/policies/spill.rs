@@ -11,12 +11,13 @@ use super::*;
 /// Returns a gateway that spills, and whose claim store is down.
 fn spilling() -> (TestGateway<Weak>, TempDir) {
     let (mut rig, directory) = (weak(), tempfile::tempdir().unwrap());
-    let gateway = Arc::get_mut(&mut rig.gateway).unwrap();
     let location = PayloadLocation::Directory(directory.path().into());
-    gateway.payloads = Some(PayloadStore::new(
-        location,
-        gateway.telemetry.payloads.errors.clone(),
-    ));
+    rig.reconfigure(|gateway| {
+        gateway.payloads = Some(PayloadStore::new(
+            location,
+            gateway.telemetry.payloads.errors.clone(),
+        ));
+    });
     rig.policy.spills = true;
     rig.down(true);
     (rig, directory)
@@ -35,7 +36,7 @@ impl TestGateway<Weak> {
     async fn spill_after(&self, seconds: u64, body: &'static str) {
         self.clock.advance(Duration::from_secs(seconds));
         assert!(matches!(self.deliver(body).await, Outcome::Accepted(_)));
-        until(|| self.gateway.tasks.is_empty()).await;
+        until(|| self.gateway.acceptor.tasks.is_empty()).await;
     }
 
     async fn start_draining(&self) -> AbortOnDropHandle<()> {
