@@ -75,6 +75,7 @@ impl QueueIdentity {
     }
 
     /// Changes the file durably. Does nothing if `directory` has no database. This function blocks.
+    #[expect(clippy::missing_panics_doc, reason = "the record always serializes")]
     pub fn update(
         directory: &Path,
         change: impl FnOnce(&mut Self),

@@ -95,7 +95,7 @@ impl DiskReserve {
                 "the disk is full: new events get 503, but consumers can continue"
             ),
             (true, false) => {
-                tracing::info!(target: LOG_TARGET, "the disk has enough space for new events again")
+                tracing::info!(target: LOG_TARGET, "the disk has enough space for new events again");
             }
             _ => {}
         }

@@ -97,11 +97,11 @@ impl Script {
 impl Scripts {
     fn new() -> Self {
         Self {
-            claim: Script::new(include_str!("redis/claim.lua")),
-            settle: Script::new(include_str!("redis/settle.lua")),
-            release: Script::new(include_str!("redis/release.lua")),
-            forget: Script::new(include_str!("redis/forget.lua")),
-            look: Script::new(include_str!("redis/look.lua")),
+            claim: Script::new(include_str!("claim.lua")),
+            settle: Script::new(include_str!("settle.lua")),
+            release: Script::new(include_str!("release.lua")),
+            forget: Script::new(include_str!("forget.lua")),
+            look: Script::new(include_str!("look.lua")),
         }
     }
 }

@@ -20,16 +20,18 @@ pub const MODULES: FilterModules = FilterModules {
     renamed: &[
         (
             "hookgate::pipeline::authenticate::refusal",
-            "hookgate::pipeline::authenticate::rejection",
+            "hookgate_ingest::pipeline::authenticate::rejection",
         ),
         (
             "hookgate::pipeline::later",
-            "hookgate::pipeline::reject_log",
+            "hookgate_ingest::pipeline::reject_log",
         ),
-        ("hookgate::pipeline::split", "hookgate::pipeline::two_step"),
         (
-            "hookgate::service::process",
-            "hookgate::service::process_limits",
+            "hookgate::pipeline::split",
+            "hookgate_ingest::pipeline::two_step",
         ),
+        ("hookgate::pipeline", "hookgate_ingest::pipeline"),
+        // The released name `process` still matches, because it is a prefix of `process_limits`.
+        ("hookgate::service", "hookgate_service"),
     ],
 };

@@ -10,7 +10,7 @@ use super::StoreError;
 use crate::delivery::{EventKey, Identity};
 
 /// The first character of every claim key that is a digest.
-pub(super) const HASHED_KEY_PREFIX: &str = "~";
+pub const HASHED_KEY_PREFIX: &str = "~";
 
 /// The maximum number of `ce-id`s that a scan keeps for one provider's id. It bounds memory use if a provider sends the
 /// same id with every event.

@@ -14,6 +14,7 @@ use super::entry::{Counters, ReceiveState};
 use super::error::FileError;
 use super::frame::{Seed, decode, encode, invalid};
 
+/// The name of the checkpoint file.
 pub const CHECKPOINT: &str = "CHECKPOINT";
 
 /// The end of a commit in the log.

@@ -54,6 +54,7 @@ pub struct PendingCheckpoint {
 /// The files that make up the database at one commit. No file is deleted while this value exists, unless the database
 /// is reopened.
 pub struct FileSnapshot {
+    /// Where the files are.
     pub layout: Layout,
     /// The contents of the checkpoint file.
     pub checkpoint: Vec<u8>,

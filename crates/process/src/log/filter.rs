@@ -23,7 +23,7 @@ pub struct LogFilter {
 pub struct FilterModules {
     /// Prefixes of the paths of those modules.
     pub prefixes: &'static [&'static str],
-    /// The released path and the current path of each of them that was renamed.
+    /// The released and the current start of each path that has changed. The first match applies.
     pub renamed: &'static [(&'static str, &'static str)],
 }
 
@@ -36,8 +36,10 @@ impl LogFilter {
             .filter(|text| modules.prefixes.iter().any(|path| text.starts_with(path)))
             .filter_map(|text| {
                 let (module, level) = text.split_once('=')?;
-                let renamed = modules.renamed.iter().find(|(old, _)| *old == module);
-                let module = renamed.map_or(module, |(_, current)| current);
+                let renamed = modules.renamed.iter().find_map(|(old, current)| {
+                    Some(format!("{current}{}", module.strip_prefix(old)?))
+                });
+                let module = renamed.unwrap_or_else(|| module.to_owned());
                 Some((module, level.parse::<LevelFilter>().ok()?))
             })
             .collect();
