@@ -300,7 +300,7 @@ impl Pressure {
                 self.telemetry.queue_depth(depth);
             }
             Some(Err(error)) => {
-                tracing::warn!(target: LOG_TARGET, %error, "the queue's depth could not be read")
+                tracing::warn!(target: LOG_TARGET, %error, "the queue's depth could not be read");
             }
             None => self.depth.observe_nothing(self.now()),
         }
@@ -325,7 +325,7 @@ impl Pressure {
                     self.telemetry.separate_queue_depth(queue, depth);
                 }
                 Err(error) => {
-                    tracing::warn!(target: LOG_TARGET, queue, %error, "the queue's depth could not be read")
+                    tracing::warn!(target: LOG_TARGET, queue, %error, "the queue's depth could not be read");
                 }
             }
         }

@@ -282,7 +282,10 @@ fn open_worker(
 }
 
 /// Applies the settings of the payload store and backpressure to a new gateway.
-fn configure(gateway: &mut GatewayBuilder<Backends>, loaded: &LoadedConfig) {
+fn build_gateway(
+    mut gateway: GatewayBuilder<Backends>,
+    loaded: &LoadedConfig,
+) -> Gateway<Backends> {
     let settings = &loaded.settings;
     for problem in stores::prepare_directories(settings) {
         tracing::warn!(target: target::SERVE, hint = problem.hint.as_deref(), "{problem}");
@@ -298,6 +301,7 @@ fn configure(gateway: &mut GatewayBuilder<Backends>, loaded: &LoadedConfig) {
     for queue in settings.backend.queue.separate() {
         gateway.pressure.add_queue(&queue.name, &queue.tenants);
     }
+    gateway.build()
 }
 
 impl Service {
@@ -337,20 +341,15 @@ impl Service {
             .build();
         let runtime = runtime.map_err(|error| ServiceError::because(&error))?;
         let (backends, look) = runtime.block_on(open_backends(&parts.loaded, &fetched, &clock))?;
-        let mut gateway = GatewayBuilder::new(
-            Arc::new(backends),
-            clock,
-            telemetry,
-            settings.timing.clone(),
-        );
+        let timing = settings.timing.clone();
+        let builder = GatewayBuilder::new(Arc::new(backends), clock, telemetry, timing);
         let proxy = settings.secrets_at.proxy.clone();
         let remote_parking = parking
             .map(|parking| runtime.block_on(Box::pin(ParkingHandle::open(&parking?, proxy))));
         let pair = StorePair::of(settings, &fetched);
         let shared = remote_parking.clone().unwrap_or_default();
-        let worker = open_worker(parts.worker, &gateway, pair, shared, &runtime)?;
-        configure(&mut gateway, &parts.loaded);
-        let gateway = Arc::new(gateway.build());
+        let worker = open_worker(parts.worker, &builder, pair, shared, &runtime)?;
+        let gateway = Arc::new(build_gateway(builder, &parts.loaded));
         gateway.tenants.store(Arc::new(tenants));
         let live = Arc::new(ArcSwap::from_pointee(ActiveConfig {
             loaded: parts.loaded,

@@ -92,6 +92,7 @@ pub struct ApiSettings {
     pub console_url: Option<String>,
     pub(super) single_sign_on: Option<SingleSignOn>,
     pub(super) admin_token: Option<SecretRef>,
+    /// The locations of the keys that encrypt tenants' secrets.
     pub encryption_keys: Vec<SecretRef>,
     pub(super) database_secrets: Vec<SecretRef>,
     pub(super) global_destinations: BTreeSet<String>,

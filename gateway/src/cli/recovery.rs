@@ -93,13 +93,17 @@ enum RecoveryUpdate {
     Step(String, Option<PathBuf>),
 }
 
-impl RecoveryOutput for Sender<RecoveryUpdate> {
+struct UpdateSender(Sender<RecoveryUpdate>);
+
+impl RecoveryOutput for UpdateSender {
     fn line(&self, text: String) {
-        let _ = self.send(RecoveryUpdate::Line(text));
+        let _ = self.0.send(RecoveryUpdate::Line(text));
     }
 
     fn step(&self, text: String, directory: Option<&Path>) {
-        let _ = self.send(RecoveryUpdate::Step(text, directory.map(Path::to_owned)));
+        let _ = self
+            .0
+            .send(RecoveryUpdate::Step(text, directory.map(Path::to_owned)));
     }
 }
 
@@ -112,6 +116,7 @@ fn run(
 ) -> u8 {
     let began = Instant::now();
     let (sender, updates) = mpsc::channel::<RecoveryUpdate>();
+    let sender = UpdateSender(sender);
     let result = thread::scope(|scope| {
         let worker = scope.spawn(move || {
             let (loaded, _) = running_config(&file.config).map_err(AdminClientError::Config)?;

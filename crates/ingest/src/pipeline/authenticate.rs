@@ -105,7 +105,7 @@ impl Authenticator {
                 Err(self.reject_misconfigured(source, delivery, &rejection.reason))
             }
             Verdict::Reject(rejection) => {
-                let hints = || RejectHints::key(rejection.kind, ready, delivery, result.fuel);
+                let hints = || RejectHints::of(rejection.kind, ready, delivery, result.fuel);
                 Err(self.log.reject_with(
                     source,
                     delivery,

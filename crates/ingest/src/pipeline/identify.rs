@@ -190,7 +190,7 @@ impl Identifier {
             })?;
             authenticated.hold = Arc::new((authenticated.hold, copy));
         }
-        authenticated.arrived = tokio::time::Instant::now();
+        authenticated.arrived = Instant::now();
         let identifier = Arc::clone(self);
         let source = Arc::clone(source);
         blocking(size, move || {

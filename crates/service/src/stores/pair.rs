@@ -111,6 +111,7 @@ impl StorePair {
     }
 
     /// Uses the record in `control` if the queue is at SQS.
+    #[must_use]
     pub fn with_control(mut self, settings: &Settings, control: Option<Location>) -> Self {
         if let WorkerQueue::Sqs { url, .. } = &settings.worker_queue {
             self.sqs = control.map(|control| (url.clone(), control));
