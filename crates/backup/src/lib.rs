@@ -1,6 +1,6 @@
 //! Copies the embedded stores for `hookgate backup`.
 //!
-//! A running process sends the files or rows of a snapshot as a [`stream`], from which the command builds a copy
+//! A running process sends the files or rows of a snapshot as a `stream`, from which the command builds a copy
 //! ([`receive`]). The files of a store that no process has open are locked and copied as they are ([`stopped`]). Either
 //! way, the command checks each copy, and only then gives it its final name ([`target`]).
 //!

@@ -96,7 +96,7 @@ pub(super) fn set_aside(object: &Path) -> Result<(), RecoveryError> {
     rename(object, Path::new(&name))
 }
 
-/// Like [`find`], for a store that may be in use. It holds no lock while it reads, so that a gateway can start meanwhile.
+/// Like `find`, for a store that may be in use. It holds no lock while it reads, so that a gateway can start meanwhile.
 fn find_without_lock(directory: &StoreDirectory) -> Option<String> {
     let path = &directory.path;
     let is_open = |store| matches!(stopped::lock(store, path), Ok(StoreLock::InUse));
