@@ -4,25 +4,26 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use hookgate_aws::AwsSettings;
+use hookgate_delivery::backoff::Backoff;
+use hookgate_delivery::breaker;
+use hookgate_delivery::breaker::Breaker;
+use hookgate_delivery::destination::{Deliver, Destination};
+use hookgate_delivery::outcome::Failure;
+use hookgate_delivery::parking::FINISHED;
+use hookgate_destinations::handler::{Handler, Webhook};
+use hookgate_destinations::transaction::{Handling, InTransaction};
+use hookgate_engine::limits::Limits;
+use hookgate_engine::routing::route::Route;
+use hookgate_parking::any::ParkingSettings;
 use hookgate_payloads::PayloadLocation;
+use hookgate_postgres::{DatabaseSettings, schema_name};
 use hookgate_process::signals::StopSignals;
+use hookgate_worker::assembly::{PARKING, StartError, Worker, WorkerOptions};
+use hookgate_worker::config::bounds;
+use hookgate_worker_aws::client::AccessKey;
+use hookgate_worker_aws::sqs::QueueSettings;
 use tokio_postgres::Transaction;
 use tokio_util::sync::CancellationToken;
-
-use crate::aws::AccessKey;
-use crate::backoff::Backoff;
-use crate::bounds;
-use crate::breaker::{self, Breaker};
-use crate::broker::sqs::QueueSettings;
-use crate::destination::handler::{Handler, Webhook};
-use crate::destination::transaction::{Handling, InTransaction};
-use crate::destination::{Deliver, Destination};
-use crate::engine::Limits;
-use crate::outcome::Failure;
-use crate::parking::FINISHED;
-use crate::postgres::{DatabaseSettings, schema_name};
-use crate::route::Route;
-use crate::worker::{PARKING, ParkingSettings, StartError, Worker, WorkerOptions};
 
 /// Consumes one queue and calls a handler for each event.
 ///

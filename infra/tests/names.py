@@ -40,15 +40,15 @@ for file in [root / "gateway/src/telemetry.rs", *(root / "gateway/src/telemetry"
             problems.append(f"docs/reference/metrics.md lacks `hookgate_{name}`: give it a series in `used` of gateway/src/telemetry/tests.rs")
 
 # The worker's, from the code: `register(NAME, …, self.FIELD.clone())`, each field of a type.
-worker_telemetry = text("consumer/src/telemetry.rs")
+worker_telemetry = text("crates/engine/src/telemetry.rs")
 prefix = re.search(r'Registry::with_prefix\("(\w+)"\)', worker_telemetry).group(1)
 labels_of = {
     name: set(re.findall(r"^    (\w+):", body, re.M))
     for name, body in re.findall(r"^struct (\w+Labels) \{\n(.*?)^\}", worker_telemetry, re.M | re.S)
 }
 worker_metrics = {}
-for file in ["consumer/src/telemetry.rs", "consumer/src/telemetry/backlog.rs", "crates/history/src/recorder/metrics.rs"]:
-    types = dict(re.findall(r"^    (?:pub\(\w+\) )?(\w+): ((?:Family<.*>|Counter|Gauge|Histogram)),$", text(file), re.M))
+for file in ["crates/engine/src/telemetry.rs", "crates/engine/src/telemetry/backlog.rs", "crates/interfaces/src/history/metrics.rs"]:
+    types = dict(re.findall(r"^    (?:pub\S* )?(\w+): ((?:Family<.*>|Counter|Gauge|Histogram)),$", text(file), re.M))
     registered = re.findall(
         r'(?:to|registry)\.register(?:_with_unit)?\(\s*"(\w+)",\s*"[^"]*",\s*(?:Unit::(\w+),\s*)?(?:self|all)\.(\w+)(?:\.clone\(\))?,?\s*\)', text(file)
     )
@@ -71,7 +71,7 @@ for file in (root / "infra/kubernetes").rglob("*.yaml"):
 used_of_worker = {name for name in used if name.startswith(f"{prefix}_")}
 used -= used_of_worker
 same("infra", used, set(metrics), "docs/reference/metrics.md (counters end in _total)")
-same("infra", used_of_worker, set(worker_metrics), "consumer/src/telemetry.rs (counters end in _total)")
+same("infra", used_of_worker, set(worker_metrics), "crates/engine/src/telemetry.rs (counters end in _total)")
 
 if len(sys.argv) > 1:
     told = {
@@ -107,7 +107,7 @@ same("the worker's alarms", observed_of_worker, kept_of_worker, "its collector.t
 worker_dashboard = text("infra/modules/observability/dashboard_worker.tf")
 same("the worker's dashboard", set(re.findall(r'"(hookgate_\w+)"', worker_dashboard)), kept_of_worker, "its collector.tf")
 worker_outcomes = set(re.findall(r"`(\w+)`", re.search(r"Counts an event by outcome: (.*)", worker_telemetry)[1]))
-same("dashboard_worker.tf", set(re.findall(r'"(\w+)"', re.search(r"worker_outcomes = (.*)", worker_dashboard)[1])), worker_outcomes, "consumer/src/telemetry.rs")
+same("dashboard_worker.tf", set(re.findall(r'"(\w+)"', re.search(r"worker_outcomes = (.*)", worker_dashboard)[1])), worker_outcomes, "crates/engine/src/telemetry.rs")
 # What an alarm asks for by a label is kept by it: `merge(local.service, { LABEL = … })`.
 for name, label in re.findall(r'"(hookgate_worker_\w+)", "\w+", merge\(local\.service, \{ (\w+) = ', worker_alarms):
     if label not in worker_metrics.get(name, set()):
@@ -169,7 +169,7 @@ if f"default_idle_seconds = {idle}\n" not in text("infra/modules/configuration/i
 
 # Keys of worker.toml, from the structs that it is read into.
 def keys_of(struct, file):
-    body = re.search(rf"struct {struct} \{{\n(.*?)^\}}", text(file) + text("consumer/src/config/file/destination.rs"), re.M | re.S).group(1)
+    body = re.search(rf"struct {struct} \{{\n(.*?)^\}}", text(file) + text("crates/worker/src/config/file/destination.rs"), re.M | re.S).group(1)
     pairs = re.findall(r'(?:rename = "(\w+)"\)\]\n\s*)?pub(?:\([\w: ]+\))? (\w+):', body)
     return {renamed or name for renamed, name in pairs}
 
@@ -180,7 +180,7 @@ for variable in ["limits", "tenant_limits"]:
     if odd:
         problems.append(f"modules/configuration: the keys of `{variable}` are not those of the code: {sorted(odd)}")
 
-shapes = "consumer/src/config/file.rs"
+shapes = "crates/worker/src/config/file.rs"
 worker_keys = {
     "queue": keys_of("Queue", shapes),
     "retry": keys_of("Retry", shapes),
@@ -214,9 +214,10 @@ for field in ["destinations", "databases", "relay", "routes", "queue", "retry", 
     if fields(field, worker_variables) != within("worker", field, text("infra/variables.tf")):
         problems.append(f"infra/variables.tf: `worker.{field}` has other fields than in modules/worker")
 # The variable that says what is logged.
-sources_of_worker = [file for file in (root / "consumer/src").rglob("*.rs") if "tests" not in file.parts and file.stem != "tests"]
+worker_crates = ["delivery", "destinations", "engine", "parking", "postgres", "worker", "worker-aws"]
+sources_of_worker = [file for crate in worker_crates for file in (root / "crates" / crate).rglob("*.rs") if "tests" not in file.parts and file.stem != "tests"]
 # The statements for sending to a queue are in brokers.tf, and are compared below.
-worker_code = "".join(file.read_text() for file in sources_of_worker if not file.match("destination/sqs.rs"))
+worker_code = "".join(file.read_text() for file in sources_of_worker if not file.match("destinations/src/sqs.rs"))
 log_variable = re.search(r'variables: \["(.*?)"', worker_code)
 if not log_variable or f'name = "{log_variable[1]}"' not in text("infra/modules/worker/main.tf"):
     problems.append("modules/worker/main.tf: the worker reads what it logs from another variable")
@@ -265,7 +266,7 @@ if others:
     problems.append(f"modules/worker: the role has actions of services that the worker does not call: {sorted(others)}")
 if set(re.findall(r'"s3:(\w+)"', role)) != {"PutObject"}:
     problems.append("modules/worker: a stage needs s3:PutObject and no other action")
-made = set(re.findall(r"\.client\(\)\s*\.await\s*\.(\w+)\(\)", text("consumer/src/destination/sqs.rs"))) - {"config"}
+made = set(re.findall(r"\.client\(\)\s*\.await\s*\.(\w+)\(\)", text("crates/destinations/src/sqs.rs"))) - {"config"}
 allowed = {re.sub(r"(?<!^)([A-Z])", r"_\1", name).lower() for name in re.findall(r'"sqs:(\w+)"', text("infra/modules/worker/brokers.tf"))}
 if made != allowed:
     problems.append(f"the calls of SQS destinations and the actions allowed differ: {sorted(made ^ allowed)}")

@@ -137,7 +137,7 @@ class InputsOfThisProject(unittest.TestCase):
             ".github/workflows/ci.yml": {"lint-workflows"},
             "Cargo.lock": packaging | {"deny", "install-check", "languages", "lint-docs", "semver"},
             "Makefile": set(),
-            "consumer/src/engine.rs": {"semver"},
+            "crates/engine/src/queue.rs": {"semver"},
             "consumer/src/lib.rs": {"lint-docs", "semver"},
             "docs/operations/runbook.md": {"docs", "infra-e2e"},
             "docs/reference/configuration.md": packaging | {"docs", "infra-e2e", "story"},

@@ -42,7 +42,7 @@ pub use database::sqlite::CATALOG;
 pub use error::HistoryError;
 pub use payload::Payload;
 pub use record::{DeliveryRecord, EventRecord, Record, State, Step, StepKind, held_backlog};
-pub use recorder::{Recorder, RecorderMetrics, StepSink};
+pub use recorder::{Recorder, RecorderMetrics};
 pub use settings::{Connect, Connecting, HistorySettings, Location, Retention};
 pub use store::HistoryStore;
 pub use store::activity::{Activity, EndpointHealth, Period};

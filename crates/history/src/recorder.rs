@@ -4,18 +4,23 @@
 //! [`Recorder::flush`] waits, and only while the store keeps up.
 
 mod buffer;
-mod metrics;
 mod pointers;
 mod sampler;
 mod writer;
 
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU32};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
-use hookgate_message::Received;
+use async_trait::async_trait;
+use buffer::{Buffer, Change, Target};
+use hookgate_interfaces::history::HistorySink;
+pub use hookgate_interfaces::history::RecorderMetrics;
+use hookgate_message::{Message, Received};
 use hookgate_process::clock::{SharedClock, SystemClock, millis};
 use hookgate_process::outage::OutageLog;
+use sampler::Sampler;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -23,9 +28,6 @@ use crate::activity::{Tally, measure};
 use crate::key;
 use crate::record::{DeliveryRecord, EventRecord, Record, Step};
 use crate::settings::{HistorySettings, Location};
-use buffer::{Buffer, Change, Target};
-pub use metrics::RecorderMetrics;
-use sampler::Sampler;
 
 /// The maximum time that [`Recorder::flush`] waits.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
@@ -82,17 +84,7 @@ impl Shared {
     }
 }
 
-/// Takes the place of the buffer and the store in a simulation, which cannot have a writer thread.
-pub trait StepSink: Send + Sync {
-    /// Receives a step.
-    fn step(&self, event: &Received<'_>, step: &Step);
-
-    /// Makes the earlier steps durable.
-    fn flush(&self);
-}
-
 struct RecorderState {
-    sink: OnceLock<Arc<dyn StepSink>>,
     shared: Arc<Shared>,
     is_enabled: AtomicBool,
     has_writer: AtomicBool,
@@ -127,7 +119,6 @@ impl Recorder {
     /// Creates a recorder that is off.
     pub fn new(clock: SharedClock, metrics: RecorderMetrics) -> Self {
         Self(Arc::new(RecorderState {
-            sink: OnceLock::new(),
             shared: Arc::new(Shared {
                 buffer: Mutex::default(),
                 tally: Mutex::default(),
@@ -149,14 +140,6 @@ impl Recorder {
             copies_bodies: OnceLock::new(),
             pointers: watch::Sender::default(),
         }))
-    }
-
-    /// Creates a recorder that passes its steps to `sink`, and stores nothing.
-    pub fn with_sink(sink: Arc<dyn StepSink>) -> Self {
-        let recorder = Self::default();
-        recorder.0.sink.get_or_init(|| sink);
-        recorder.0.is_enabled.store(true, Relaxed);
-        recorder
     }
 
     /// Turns recording on or off, or changes its settings. The writer opens the store, and logs any error.
@@ -253,9 +236,6 @@ impl Recorder {
 
     /// Records what has just happened to an event.
     pub fn step(&self, event: &Received<'_>, step: Step) {
-        if let Some(sink) = self.0.sink.get() {
-            return sink.step(event, &step);
-        }
         self.push(Record::Step {
             event: key::of(&event.context),
             tenant: event.tenant.to_owned(),
@@ -321,9 +301,6 @@ impl Recorder {
     /// Waits up to a second for the earlier records to be stored. After a timeout or a failure, calls return at once
     /// until the store keeps up again.
     pub async fn flush(&self) {
-        if let Some(sink) = self.0.sink.get() {
-            return sink.flush();
-        }
         let shared = &self.0.shared;
         if !self.is_enabled() || shared.progress.borrow().is_behind {
             return;
@@ -377,6 +354,32 @@ impl Recorder {
                 since_ms,
                 "the history is incomplete, and searches will not report this gap"
             );
+        }
+    }
+}
+
+#[async_trait]
+impl HistorySink for Recorder {
+    fn is_enabled(&self) -> bool {
+        Self::is_enabled(self)
+    }
+
+    fn message(&self, message: Message) {
+        self.event(EventRecord {
+            message,
+            queued_at: 0,
+            fields: Vec::new(),
+        });
+    }
+
+    fn step(&self, event: &Received<'_>, step: Step) {
+        Self::step(self, event, step);
+    }
+
+    async fn flush(&self, message: Option<&Message>) {
+        match message {
+            Some(message) => self.flush_event(message).await,
+            None => Self::flush(self).await,
         }
     }
 }

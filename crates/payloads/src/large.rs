@@ -2,31 +2,22 @@
 //!
 //! An object's key follows from the event's source and the digest. A pointer to any other location is never followed.
 
+use async_trait::async_trait;
 use bytes::Bytes;
-use data_encoding::HEXLOWER;
+use hookgate_interfaces::payloads::{
+    BodyStore, KEPT_ATTRIBUTE, ListedObject, PayloadError, sha256_hex,
+};
 use hookgate_message::{MAX_LARGE_BODY, Message, ObjectDigest, ObjectLocation, attribute};
-use hookgate_process::priority::{lower_if_large, pieces};
-use ring::digest::{Context, SHA256};
+use hookgate_process::priority::lower_if_large;
 
-use crate::error::PayloadError;
 use crate::objects::{KEPT, LARGE};
 use crate::store::PayloadStore;
-
-/// The attribute in which a stored pointer message names its own copy of the object. No queue message has it.
-pub const KEPT_ATTRIBUTE: &str = "hookgate-kept";
 
 /// The maximum size of an object: the largest body in base64.
 const MAX_OBJECT: usize = MAX_LARGE_BODY.div_ceil(3) * 4;
 
 /// An object up to this size is hashed without switching to a blocking thread.
 const MAX_INLINE: usize = 4 << 10;
-
-/// Returns the SHA-256 digest of `bytes` in lowercase hexadecimal.
-pub fn sha256_hex(bytes: &[u8]) -> String {
-    let mut digest = Context::new(&SHA256);
-    pieces(bytes).for_each(|piece| digest.update(piece));
-    HEXLOWER.encode(digest.finish().as_ref())
-}
 
 fn key_of(message: &Message, object: &ObjectDigest) -> String {
     let source = message.attribute(attribute::SOURCE).unwrap_or_default();
@@ -165,5 +156,32 @@ impl PayloadStore {
         if let Some(key) = kept_key(message) {
             let _ = self.delete(&key).await;
         }
+    }
+}
+
+#[async_trait]
+impl BodyStore for PayloadStore {
+    async fn resolve(&self, message: &Message) -> Result<Message, PayloadError> {
+        Self::resolve(self, message).await
+    }
+
+    async fn mark_fetched(&self, message: &Message) {
+        Self::mark_fetched(self, message).await;
+    }
+
+    async fn keep(&self, message: &Message, name: &str) -> Result<bool, PayloadError> {
+        Self::keep(self, message, name).await
+    }
+
+    async fn delete_kept(&self, message: &Message) {
+        Self::delete_kept(self, message).await;
+    }
+
+    async fn delete(&self, key: &str) -> Result<(), PayloadError> {
+        Self::delete(self, key).await
+    }
+
+    async fn list(&self, prefix: &str) -> Result<Vec<ListedObject>, PayloadError> {
+        Self::list(self, prefix).await
     }
 }

@@ -15,7 +15,6 @@
 //! | `lifecycle`, `mount` | Find settings under which objects would be lost |
 
 mod directory;
-mod error;
 mod large;
 mod lifecycle;
 mod location;
@@ -28,8 +27,7 @@ mod tests;
 
 pub use directory::Directory;
 pub use directory::bodies::BodyFile;
-pub use error::PayloadError;
-pub use large::{KEPT_ATTRIBUTE, sha256_hex};
+pub use hookgate_interfaces::payloads::{KEPT_ATTRIBUTE, PayloadError, sha256_hex};
 pub use location::PayloadLocation;
 pub use objects::{KEPT, LARGE, ListedObject, Objects, SPILL};
 pub use store::PayloadStore;

@@ -4,22 +4,12 @@ use std::io;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+pub use hookgate_interfaces::payloads::{KEPT, ListedObject};
 
 /// The area of the bodies of pointer messages.
 pub const LARGE: &str = "large/";
-/// The area of the copies that belong to backlog entries and parked events.
-pub const KEPT: &str = "kept/";
 /// The area of spilled events.
 pub const SPILL: &str = "spill/";
-
-/// An entry of a listing.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct ListedObject {
-    /// The key, relative to the store.
-    pub key: String,
-    /// The size in bytes.
-    pub size: u64,
-}
 
 /// Returns whether a key is a relative path that stays below its base, and needs no escaping in a URL.
 pub(crate) fn is_valid_key(key: &str) -> bool {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use hookgate_interfaces::payloads::PayloadError;
 use hookgate_message::MAX_LARGE_BODY;
 use hookgate_process::clock::SystemClock;
 use hookgate_process::outage::OutageLog;
@@ -12,7 +13,6 @@ use prometheus_client::metrics::counter::Counter;
 use tokio::time::timeout;
 
 use crate::directory::Directory;
-use crate::error::PayloadError;
 use crate::location::PayloadLocation;
 use crate::objects::{ListedObject, Objects, is_valid_key};
 use crate::s3::S3Objects;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use hookgate_interfaces::trace_metrics::METRICS;
 use hookgate_net::address::FilteringResolver;
 use hookgate_net::client::{ClientOptions, PooledClient};
 use hookgate_net::error_chain;
@@ -20,7 +21,6 @@ use opentelemetry_sdk::error::OTelSdkResult;
 use opentelemetry_sdk::trace::{BatchSpanProcessor, SpanData, SpanExporter, SpanProcessor as _};
 use tokio::runtime::Runtime;
 
-use crate::metrics::METRICS;
 use crate::settings::TraceSettings;
 
 pub(crate) const LOG_TARGET: &str = "hookgate::trace";

@@ -5,7 +5,6 @@
 //! on, [`Trace::of`] costs one atomic load.
 
 mod export;
-mod metrics;
 mod settings;
 mod span;
 mod trace;
@@ -13,9 +12,8 @@ mod trace;
 use std::sync::OnceLock;
 use std::time::Duration;
 
+pub use hookgate_interfaces::trace_metrics::register_metrics;
 use opentelemetry_sdk::trace::{BatchSpanProcessor, SpanProcessor as _};
-
-pub use metrics::register_metrics;
 use settings::{Sampler, TraceSettings, variable};
 pub use span::Span;
 pub use trace::Trace;

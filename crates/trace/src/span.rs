@@ -2,13 +2,13 @@
 
 use std::time::SystemTime;
 
+use hookgate_interfaces::trace_metrics::METRICS;
 use opentelemetry::trace::{Link, SpanContext, SpanKind, Status, TraceFlags, TraceState};
 use opentelemetry::{InstrumentationScope, KeyValue, Value};
 use opentelemetry_sdk::trace::{SpanData, SpanEvents, SpanLinks, SpanProcessor as _};
 use uuid::Uuid;
 
 use crate::TRACER;
-use crate::metrics::METRICS;
 
 #[allow(
     clippy::disallowed_methods,

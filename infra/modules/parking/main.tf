@@ -66,7 +66,7 @@ resource "aws_dynamodb_table_item" "backlog_default" {
 locals {
   region = one(try(data.aws_region.this[*].region, data.aws_region.this[*].name)) # AWS provider 6 has `region`, 5 has `name`.
 
-  # Allows exactly the API calls in consumer/src/parking/dynamodb/calls.rs. IAM authorizes a transaction by the actions
+  # Allows exactly the API calls in crates/parking/src/dynamodb/calls.rs. IAM authorizes a transaction by the actions
   # that it contains.
   statements = [
     {

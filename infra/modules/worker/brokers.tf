@@ -13,7 +13,7 @@ locals {
     for service in ["worker", "relay"] : service => concat(
       [
         for queues in [local.queues_of[service]] : {
-          # Allows exactly the API calls in consumer/src/destination/sqs.rs.
+          # Allows exactly the API calls in crates/destinations/src/sqs.rs.
           Sid      = "Send"
           Effect   = "Allow"
           Action   = ["sqs:GetQueueAttributes", "sqs:SendMessage"]

@@ -1,0 +1,90 @@
+//! The interface to the queue: receive, extend, release and delete messages. The implementation uses the SQS protocol,
+//! which both Amazon SQS and the gateway's embedded queue support.
+
+use std::future::Future;
+use std::time::Duration;
+
+use crate::event::Event;
+
+/// The maximum number of messages in one SQS request (an SQS quota).
+pub const BATCH: usize = 10;
+
+/// The maximum time that a message can stay invisible after one receive, including extensions (an SQS quota).
+pub const MOST_HIDDEN: Duration = Duration::from_hours(12);
+
+/// The delay after a failed request to the queue.
+pub const REST: Duration = Duration::from_secs(2);
+
+/// The receipt handle of a received message, which is needed to delete the message or change its visibility.
+pub type Receipt = String;
+
+/// The error returned when a queue operation fails.
+#[derive(Debug, Clone, thiserror::Error)]
+pub enum BrokerError {
+    /// The receipt handle has expired. Another worker may have received the message.
+    #[error("the receipt handle has expired: {0}")]
+    Lost(String),
+    /// Any other failure. Retrying the operation may succeed.
+    #[error("the request to the queue failed: {0}")]
+    Unavailable(String),
+}
+
+/// A received message and its receipt handle.
+#[derive(Debug, Clone)]
+pub struct Pulled {
+    /// The event that the message contains.
+    pub event: Event,
+    /// The receipt handle for deleting the message or changing its visibility.
+    pub receipt: Receipt,
+}
+
+/// A FIFO queue from which the worker receives events.
+///
+/// # Cancel safety
+///
+/// If a `pull` future is dropped, the messages that it would have returned stay invisible until their visibility
+/// timeout expires, and are then redelivered. If a `hide` or `delete` future is dropped, the operation may or may not
+/// have taken effect. Both operations are safe to repeat.
+///
+/// # What this does not do
+///
+/// A broker does not extend the visibility of in-flight messages or buffer waiting messages; the engine does both. A
+/// broker never moves a message to the dead-letter queue; the queue's redrive policy does.
+pub trait Broker: Send + Sync + 'static {
+    /// Waits for up to `max` messages and returns them in order. The messages are invisible to other consumers for the
+    /// configured visibility timeout. If another pull is in progress, this method may return without waiting.
+    fn pull(&self, max: usize) -> impl Future<Output = Result<Vec<Pulled>, BrokerError>> + Send;
+
+    /// Sets a message's visibility timeout to `hidden`, counted from now. Zero releases the message to the queue.
+    fn hide(
+        &self,
+        receipt: &str,
+        hidden: Duration,
+    ) -> impl Future<Output = Result<(), BrokerError>> + Send;
+
+    /// Returns the number of receives after which the queue moves a message to its dead-letter queue, or `None` if the
+    /// number is unknown.
+    fn max_receives(&self) -> impl Future<Output = Option<u64>> + Send {
+        async { None }
+    }
+
+    /// Returns the age at which the queue deletes a message, or `None` if it is unknown. The engine calls this method
+    /// often while events wait, so the result should be cached.
+    fn retention_period(&self) -> impl Future<Output = Option<Duration>> + Send {
+        async { None }
+    }
+
+    /// Asks the queue for its retention period. Returns zero if the queue reports none.
+    fn query_retention(&self) -> impl Future<Output = Result<Duration, BrokerError>> + Send {
+        async { Ok(self.retention_period().await.unwrap_or_default()) }
+    }
+
+    /// Makes pulls in progress return promptly, if the queue can do that, and returns whether it can. The engine calls
+    /// this method at shutdown. It then waits for those pulls and releases their messages, instead of dropping them.
+    fn interrupt_pulls(&self) -> bool {
+        false
+    }
+
+    /// Deletes a message from the queue, which acknowledges it.
+    fn delete(&self, receipt: &str) -> impl Future<Output = Result<(), BrokerError>> + Send;
+}

@@ -1,0 +1,239 @@
+//! Enforces a destination's concurrency and rate limits.
+
+use std::time::Duration;
+
+use tokio::sync::{Mutex, Notify, Semaphore, SemaphorePermit};
+use tokio::time::{Interval, MissedTickBehavior, interval, sleep, timeout};
+
+use crate::breaker::{AttemptPermit, Breaker, ProbeOrder};
+
+/// The interval at which a replay job checks whether live events have left any capacity. A job never keeps a live event
+/// waiting for the rate limiter's lock for longer.
+const SPARE_CHECK: Duration = Duration::from_millis(5);
+
+/// The concurrency and rate limiter of one destination.
+#[derive(Debug)]
+pub struct Pace {
+    places: Semaphore,
+    max_concurrent: usize,
+    apart: Option<Duration>,
+    /// The rate limiter's timer, created on first use. The next attempt in line holds the lock.
+    line: Mutex<Option<Interval>>,
+    /// Notified when an attempt has had nothing to send.
+    refunded: Notify,
+    /// The timer of [`Self::keep_distance`].
+    departures: Mutex<Option<Interval>>,
+    /// Limits the places that replay jobs use.
+    spare_places: Semaphore,
+    /// The next attempt of a replay job holds this lock.
+    spare_line: Mutex<()>,
+}
+
+/// Returns how many of the places replay jobs may use.
+fn spare_share(max_concurrent: usize) -> usize {
+    (max_concurrent / 2).clamp(1, Semaphore::MAX_PERMITS)
+}
+
+fn timer(line: &mut Option<Interval>, apart: Duration) -> &mut Interval {
+    let ticks = line.get_or_insert_with(|| interval(apart));
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    ticks
+}
+
+impl Pace {
+    /// Creates a limiter. A `max_per_second` of 0 disables the rate limit.
+    pub fn new(max_concurrent: usize, max_per_second: u32) -> Self {
+        let apart = Duration::from_secs(1).checked_div(max_per_second);
+        Self {
+            places: Semaphore::new(max_concurrent.clamp(1, Semaphore::MAX_PERMITS)),
+            max_concurrent,
+            apart: apart.filter(|apart| !apart.is_zero()),
+            line: Mutex::default(),
+            refunded: Notify::new(),
+            departures: Mutex::default(),
+            spare_places: Semaphore::new(spare_share(max_concurrent)),
+            spare_line: Mutex::default(),
+        }
+    }
+
+    /// Replaces the rate limit by a minimum time between requests. Zero disables the limit.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_interval(self, interval: Duration) -> Self {
+        Self {
+            apart: (!interval.is_zero()).then_some(interval),
+            ..self
+        }
+    }
+
+    /// Returns whether the rate is below one request per second. Events can then wait for hours.
+    #[doc(hidden)]
+    pub fn is_slow(&self) -> bool {
+        self.apart > Some(Duration::from_secs(1))
+    }
+
+    /// Returns the maximum number of concurrent attempts.
+    #[doc(hidden)]
+    pub fn max_concurrent(&self) -> usize {
+        self.max_concurrent
+    }
+
+    /// Returns the maximum number of concurrent attempts of replay jobs.
+    #[doc(hidden)]
+    pub fn max_spare(&self) -> usize {
+        spare_share(self.max_concurrent)
+    }
+
+    /// Waits for capacity for which no live event is waiting. The semaphore and the lock are fair, so they cannot be
+    /// taken without waiting while others wait for them.
+    #[doc(hidden)]
+    pub async fn spare_turn(&self) -> (SemaphorePermit<'_>, Option<SemaphorePermit<'_>>) {
+        let spare = self.spare_places.acquire().await.ok();
+        let _first = self.spare_line.lock().await;
+        loop {
+            if let (Ok(place), Ok(mut line)) = (self.places.try_acquire(), self.line.try_lock()) {
+                let Some(apart) = self.apart else {
+                    return (place, spare);
+                };
+                if timeout(SPARE_CHECK, self.tick(timer(&mut line, apart)))
+                    .await
+                    .is_ok()
+                {
+                    return (place, spare);
+                }
+            }
+            sleep(SPARE_CHECK).await;
+        }
+    }
+
+    async fn tick(&self, ticks: &mut Interval) {
+        tokio::select! {
+            biased;
+            () = self.refunded.notified() => ticks.reset(),
+            _ = ticks.tick() => {}
+        }
+    }
+
+    /// Passes the turn of an attempt that has nothing to send on to the next one.
+    #[doc(hidden)]
+    pub fn refund(&self) {
+        self.refunded.notify_one();
+    }
+
+    /// Spaces requests that have had their turns, but may have caught up with each other during a refetch or a transform.
+    #[doc(hidden)]
+    pub async fn keep_distance(&self, is_wanted: impl FnOnce() -> bool) {
+        if let Some(apart) = self.apart {
+            let mut departures = self.departures.lock().await;
+            if is_wanted() {
+                timer(&mut departures, apart).tick().await;
+            }
+        }
+    }
+
+    /// Waits until the rate limit allows a further request within an attempt.
+    #[doc(hidden)]
+    pub async fn next_request(&self) {
+        if let Some(apart) = self.apart {
+            self.tick(timer(&mut *self.line.lock().await, apart)).await;
+        }
+    }
+
+    /// Waits until an attempt is allowed. While the circuit is open, the attempt holds no place in these limits, so that
+    /// the circuit breaker chooses the next probe among all waiting events.
+    #[doc(hidden)]
+    pub async fn turn<'a>(
+        &'a self,
+        breaker: &'a Breaker,
+        order: ProbeOrder,
+    ) -> (AttemptPermit<'a>, Option<SemaphorePermit<'a>>) {
+        loop {
+            let permit = breaker.acquire_for(order).await;
+            let place = self.places.acquire().await.ok();
+            if let Some(apart) = self.apart {
+                let mut line = self.line.lock().await;
+                if !permit.is_valid() {
+                    continue;
+                }
+                self.tick(timer(&mut line, apart)).await;
+            }
+            if permit.is_valid() {
+                return (permit, place);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::pin;
+
+    use futures_util::FutureExt as _;
+    use tokio::time::Instant;
+
+    use super::*;
+    use crate::breaker::Limits;
+    use crate::retries::Retries;
+
+    fn live(breaker: &Breaker) -> ProbeOrder {
+        Retries::new(breaker, false).probe_order("acme", "a")
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn replay_jobs_use_at_most_half_of_the_places() {
+        let (pace, breaker) = (Pace::new(4, 0), Breaker::new(Limits::default()));
+        let _held = (pace.spare_turn().await, pace.spare_turn().await);
+        assert!(
+            timeout(Duration::from_secs(9), pace.spare_turn())
+                .await
+                .is_err()
+        );
+        assert!(pace.turn(&breaker, live(&breaker)).now_or_never().is_some());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_free_place_goes_to_a_live_event_even_if_a_replay_job_has_waited_longer() {
+        let (pace, breaker) = (Pace::new(1, 0), Breaker::new(Limits::default()));
+        let first = pace.turn(&breaker, live(&breaker)).await;
+        let (mut replay, mut second) = (
+            pin!(pace.spare_turn()),
+            pin!(pace.turn(&breaker, live(&breaker))),
+        );
+        assert!((&mut replay).now_or_never().is_none() && (&mut second).now_or_never().is_none());
+        drop(first);
+        assert!(timeout(Duration::from_secs(9), &mut replay).await.is_err());
+        drop(second.await);
+        drop(replay.await);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn replay_jobs_get_only_the_part_of_the_rate_that_live_events_leave() {
+        let (pace, breaker, began) = (
+            Pace::new(8, 1),
+            Breaker::new(Limits::default()),
+            Instant::now(),
+        );
+        let event = async || {
+            pace.turn(&breaker, live(&breaker)).await;
+            began.elapsed().as_secs()
+        };
+        let replay = async {
+            drop(pace.spare_turn().await);
+            began.elapsed().as_secs()
+        };
+        assert_eq!(
+            tokio::join!(biased; event(), replay, event(), event()),
+            (0, 3, 1, 2)
+        );
+    }
+
+    #[test]
+    fn only_a_rate_below_one_per_second_is_low() {
+        let are_slow = [0, 1, 2].map(|seconds| {
+            Pace::new(1, 0)
+                .with_interval(Duration::from_secs(seconds))
+                .is_slow()
+        });
+        assert_eq!(are_slow, [false, false, true]);
+    }
+}

@@ -1,0 +1,88 @@
+//! Checks that protect a handler's writes from out-of-order events and lost updates.
+
+use hookgate_message::Received;
+
+use crate::outcome::Failure;
+
+/// Returns [`Failure::OutOfOrder`] unless the event's version (`comes`) is exactly one more than the stored version
+/// (`has`).
+pub fn expect_next(has: i64, comes: i64) -> Result<(), Failure> {
+    match has.checked_add(1) == Some(comes) {
+        true => Ok(()),
+        false => Err(Failure::OutOfOrder(format!(
+            "version {comes} does not follow version {has}"
+        ))),
+    }
+}
+
+/// Returns [`Failure::Conflict`] if `rows`, the number of rows changed by an `UPDATE … WHERE version = $n`, is zero.
+pub fn expect_unchanged(rows: u64) -> Result<(), Failure> {
+    match rows {
+        0 => Err(Failure::Conflict(
+            "the row has changed since it was read".into(),
+        )),
+        _ => Ok(()),
+    }
+}
+
+/// Returns the sequence number that the provider assigned to the event within its ordering key.
+pub fn sequence(event: &Received<'_>) -> Result<i64, Failure> {
+    let written = event.context.sequence.as_deref();
+    let wrong = match written.map(|text| text.trim().parse()) {
+        _ if event.subject.is_none() => "the event has no ordering key",
+        Some(Ok(number @ 0..)) => return Ok(number),
+        Some(_) => "the event's sequence is not an integer from 0 to 2^63 - 1",
+        None => "the event has no sequence number",
+    };
+    Err(Failure::Permanent(format!(
+        "{wrong}\n\
+         hint: `first_sequence` needs a source that numbers each key's events; route events from other sources to \
+         another destination"
+    )))
+}
+
+/// The first character of a [`place`]. It sorts before all digits.
+pub const PLACE_PREFIX: char = '-';
+
+/// Returns the sort position of a parked event that has a provider's sequence number. Such events sort by that number,
+/// and before all events that are positioned by the queue's sequence number.
+pub fn place(sequence: i64) -> String {
+    format!("{PLACE_PREFIX}{sequence:020}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::event::Event;
+    use crate::testing::{numbered, sample};
+
+    #[test]
+    fn only_the_next_version_passes() {
+        assert_eq!(expect_next(1, 2), Ok(()));
+        for (has, comes) in [(1, 3), (1, 1), (2, 1), (i64::MAX, i64::MIN)] {
+            let said = format!("version {comes} does not follow version {has}");
+            assert_eq!(expect_next(has, comes), Err(Failure::OutOfOrder(said)));
+        }
+        assert!(matches!(expect_unchanged(0), Err(Failure::Conflict(_))));
+        assert_eq!(expect_unchanged(1), Ok(()));
+    }
+
+    #[test]
+    fn an_event_without_key_or_number_is_told_what_it_lacks() {
+        let of = |event: Event| sequence(&Event::read(&event.whole()).unwrap());
+        assert_eq!(of(numbered("e", " 007", 1)), Ok(7));
+        for (event, expected) in [
+            (sample("a", "e", 1), "no ordering key"),
+            (numbered("e", "1", 1).with("sequence", "x"), "no sequence"),
+            (numbered("e", "1700000000.000200", 1), "not an integer"),
+            (numbered("e", "-1", 1), "not an integer"),
+            (numbered("e", "9223372036854775808", 1), "not an integer"),
+        ] {
+            let said = of(event).unwrap_err();
+            assert!(
+                !said.may_pass() && said.to_string().contains(expected),
+                "{said}"
+            );
+        }
+    }
+}

@@ -1,0 +1,282 @@
+//! Classifies failed delivery attempts. The class determines whether the worker retries the event, parks it or waits
+//! for the destination.
+
+use std::time::Duration;
+
+use http::StatusCode;
+
+/// The reason why an attempt to deliver an event failed.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Failure {
+    /// Retrying cannot succeed. The event's ordering key is parked immediately.
+    #[error("{0}")]
+    Permanent(String),
+    /// A later attempt may succeed. The event is retried with backoff until it runs out of attempts.
+    #[error("{reason}")]
+    Transient {
+        /// A description of the failure.
+        reason: String,
+        /// The delay that the destination requested before the next attempt, for example with `Retry-After`.
+        after: Option<Duration>,
+    },
+    /// The event is not the next one expected for its key. It is retried like a transient failure and is never skipped.
+    #[error("the event is out of order: {0}")]
+    OutOfOrder(String),
+    /// The attempt conflicted with another transaction. The event is retried several times with very short delays, and
+    /// then like a transient failure. The circuit breaker counts the attempt as a success.
+    #[error("{0}")]
+    Conflict(String),
+    /// The destination is not accepting any events at the moment. The event is retried like a transient failure, but
+    /// the attempt does not count against its limit while the circuit breaker is open.
+    #[error("{reason}")]
+    Unavailable {
+        /// A description of the failure.
+        reason: String,
+        /// The delay that the destination requested before the next attempt, for example with `Retry-After`.
+        after: Option<Duration>,
+    },
+    /// The destination wants no more events (HTTP 410). It is paused, and its events wait until an operator resumes it.
+    #[error("{0}")]
+    Gone(String),
+}
+
+impl Failure {
+    /// Creates a [`Failure::Transient`] without a requested delay.
+    pub fn transient(reason: impl Into<String>) -> Self {
+        Self::Transient {
+            reason: reason.into(),
+            after: None,
+        }
+    }
+
+    /// Creates a [`Failure::Unavailable`] without a requested delay.
+    pub fn unavailable(reason: impl Into<String>) -> Self {
+        Self::Unavailable {
+            reason: reason.into(),
+            after: None,
+        }
+    }
+
+    /// Returns whether a retry may succeed.
+    pub fn may_pass(&self) -> bool {
+        !matches!(self, Self::Permanent(_))
+    }
+
+    /// Returns the delay that the destination requested before the next attempt, if any.
+    pub fn after(&self) -> Option<Duration> {
+        match self {
+            Self::Transient { after, .. } | Self::Unavailable { after, .. } => *after,
+            Self::Permanent(_) | Self::OutOfOrder(_) | Self::Conflict(_) | Self::Gone(_) => None,
+        }
+    }
+}
+
+/// A [`Failure`], with the details that the retry policy of HTTP destinations needs.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct FailedAttempt {
+    /// The class and description of the failure.
+    pub failure: Failure,
+    /// When the failure counts toward the limit on attempts.
+    #[doc(hidden)]
+    pub counting: Counting,
+    /// Set only by HTTP destinations.
+    #[doc(hidden)]
+    pub cause: Option<FailureCause>,
+    /// Set if a step before the destination has failed.
+    #[doc(hidden)]
+    pub step: Option<ReshapeStep>,
+    /// Whether the attempt has delivered further items of the event before it failed.
+    #[doc(hidden)]
+    pub has_advanced: bool,
+    /// False if the event was rejected before the destination was contacted, so the failure says nothing about it.
+    #[doc(hidden)]
+    pub is_from_destination: bool,
+    /// Whether the destination or the refetched API responded with 429.
+    #[doc(hidden)]
+    pub is_rate_limited: bool,
+}
+
+impl FailedAttempt {
+    /// Creates the failure of an HTTP request.
+    #[doc(hidden)]
+    pub fn http(failure: Failure, counting: Counting, cause: FailureCause) -> Self {
+        Self {
+            failure,
+            counting,
+            cause: Some(cause),
+            step: None,
+            has_advanced: false,
+            is_from_destination: cause != FailureCause::Request,
+            is_rate_limited: cause == FailureCause::Status(StatusCode::TOO_MANY_REQUESTS),
+        }
+    }
+
+    /// Returns the delay that a 429 response has requested, if any.
+    pub(crate) fn rate_limit_delay(&self) -> Option<Duration> {
+        self.failure
+            .after()
+            .filter(|delay| self.is_rate_limited && !delay.is_zero())
+    }
+
+    /// Creates the failure to connect to a database. No event can cause it, so it never counts as an attempt, even if
+    /// another event's success has closed the circuit in the meantime.
+    #[doc(hidden)]
+    pub fn unreachable(failure: Failure) -> Self {
+        Self {
+            counting: Counting::Never,
+            ..failure.into()
+        }
+    }
+
+    /// Puts `prefix` before the description.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn prefixed(mut self, prefix: &str) -> Self {
+        let (Failure::Permanent(reason)
+        | Failure::OutOfOrder(reason)
+        | Failure::Conflict(reason)
+        | Failure::Gone(reason)
+        | Failure::Transient { reason, .. }
+        | Failure::Unavailable { reason, .. }) = &mut self.failure;
+        reason.insert_str(0, prefix);
+        self
+    }
+
+    /// Attributes the failure to a step before the destination.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn in_step(self, step: ReshapeStep) -> Self {
+        Self {
+            cause: None,
+            step: Some(step),
+            is_from_destination: false,
+            ..self.prefixed(&format!("the {} failed: ", step.name()))
+        }
+    }
+
+    /// Creates the failure of an event that was rejected before the destination was contacted.
+    #[doc(hidden)]
+    pub fn unsent(failure: Failure) -> Self {
+        Self {
+            is_from_destination: false,
+            ..failure.into()
+        }
+    }
+}
+
+impl From<Failure> for FailedAttempt {
+    fn from(failure: Failure) -> Self {
+        let counting = match failure {
+            Failure::Gone(_) => Counting::Never,
+            Failure::Unavailable { .. } => Counting::WhileCircuitIsClosed,
+            _ => Counting::Always,
+        };
+        Self {
+            failure,
+            counting,
+            cause: None,
+            step: None,
+            has_advanced: false,
+            is_from_destination: true,
+            is_rate_limited: false,
+        }
+    }
+}
+
+/// A destination's response to one attempt, for the history.
+#[doc(hidden)]
+#[derive(Debug, Default)]
+pub struct ResponseCapture {
+    /// Whether the start of the body is captured.
+    #[doc(hidden)]
+    pub wants_body: bool,
+    /// The status, if there was a response.
+    #[doc(hidden)]
+    pub status: Option<StatusCode>,
+    /// The body without the destination's credentials, if it is wanted.
+    #[doc(hidden)]
+    pub body: String,
+    /// Whether a database skipped the event, because it had already processed its idempotency key.
+    #[doc(hidden)]
+    pub is_repeat: bool,
+    /// Whether no request was made, because an operator has skipped the event's remaining items.
+    #[doc(hidden)]
+    pub is_unsent: bool,
+}
+
+impl ResponseCapture {
+    /// Creates an empty capture.
+    #[doc(hidden)]
+    pub fn new(wants_body: bool) -> Self {
+        Self {
+            wants_body,
+            ..Self::default()
+        }
+    }
+}
+
+/// The steps between the routes and a destination, in order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum ReshapeStep {
+    /// A route's `when`.
+    Filter,
+    /// The request for the provider's current resource.
+    Refetch,
+    /// A destination's transform.
+    Transform,
+    /// A destination's template.
+    Template,
+}
+
+impl ReshapeStep {
+    /// The names of all steps, in order.
+    pub const NAMES: [&str; 4] = ["filter", "refetch", "transform", "template"];
+
+    /// Returns the step's name in metrics and messages.
+    pub fn name(self) -> &'static str {
+        Self::NAMES[self as usize]
+    }
+}
+
+/// When a failure counts against the event's limit of attempts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Counting {
+    /// The failure always counts.
+    Always,
+    /// The failure does not count during an outage.
+    WhileCircuitIsClosed,
+    /// Only if the destination has accepted another event since this event's previous attempt.
+    WhileOthersSucceed,
+    /// The failure never counts.
+    Never,
+}
+
+/// The step at which an attempt at an HTTP destination failed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum FailureCause {
+    /// The request could not be built from the event.
+    Request,
+    /// No OAuth2 access token could be obtained.
+    Token,
+    /// The host name could not be resolved.
+    Dns,
+    /// The host has a private address, which is not allowed.
+    PrivateAddress,
+    /// The connection could not be established.
+    Connection,
+    /// The proxy failed or rejected the request.
+    Proxy,
+    /// The TLS handshake failed.
+    Tls,
+    /// The time limit expired.
+    Timeout,
+    /// The connection ended without a valid response.
+    Closed,
+    /// The response's status is not a success.
+    Status(StatusCode),
+}
+
+/// Formats an error together with its chain of sources.
+pub fn chain(error: &dyn std::error::Error) -> String {
+    hookgate_process::error_chain(error)
+}

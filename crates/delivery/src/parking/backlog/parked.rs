@@ -1,0 +1,361 @@
+//! Presents a key that is parked for single destinations, for all of them, or both, as one parked key. An event that is
+//! parked for several destinations appears, and counts, once for each.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::Backlog;
+use super::record::{BacklogId, BacklogState, KeyRecord, PlacedEntry, RetryRate};
+use super::store::{BacklogStore, after_position};
+use crate::clock::wall_ms;
+use crate::parking::change::{Change, CommandKind};
+use crate::parking::{KEYS_PAGE, Key, KeyState, ParkedEvent, ParkingError};
+
+/// Selects among the events of a parked key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ParkedScope<'a> {
+    /// All parked events.
+    Everything,
+    /// The events that are parked for all destinations.
+    ForAll,
+    /// The events that are parked for this destination alone.
+    Destination(&'a str),
+    /// The keys that start with `prefix`. With `destinations`, only the events that are parked for one of them alone.
+    /// The empty name adds the keys that are parked for all destinations and concern only these.
+    Range {
+        /// The common start of the keys.
+        prefix: &'a str,
+        /// The destinations to include, or `None` for all.
+        destinations: Option<&'a [String]>,
+    },
+}
+
+impl ParkedScope<'_> {
+    fn may_include_for_all(self) -> bool {
+        match self {
+            Self::Everything | Self::ForAll => true,
+            Self::Destination(_) => false,
+            Self::Range { destinations, .. } => {
+                destinations.is_none_or(|names| names.iter().any(String::is_empty))
+            }
+        }
+    }
+
+    /// Returns whether a key that does not sort before the scope's first key is in the scope.
+    fn reaches(self, key: &str) -> bool {
+        match self {
+            Self::Range { prefix, .. } => key.starts_with(prefix),
+            Self::Everything | Self::ForAll | Self::Destination(_) => true,
+        }
+    }
+
+    fn includes(self, record: &KeyRecord) -> bool {
+        match self {
+            Self::Everything => !record.is_waiting(),
+            Self::ForAll => false,
+            Self::Destination(name) => !record.is_waiting() && record.id.destination == name,
+            Self::Range { destinations, .. } => {
+                !record.is_waiting()
+                    && destinations.is_none_or(|names| names.contains(&record.id.destination))
+            }
+        }
+    }
+}
+
+/// The records that make up a parked key.
+#[derive(Debug, Default)]
+pub struct ParkedParts {
+    /// The part that is parked for all destinations.
+    pub for_all: Option<Key>,
+    /// The parts that are parked for single destinations.
+    pub records: Vec<KeyRecord>,
+}
+
+impl ParkedParts {
+    /// Returns the combined record. The key is being retried while any part of it is.
+    pub fn combined(&self) -> Option<Key> {
+        let parts = self.records.iter().map(|record| Key {
+            state: match record.state {
+                BacklogState::Retry => KeyState::Retry,
+                BacklogState::Parked | BacklogState::Waiting => KeyState::Parked,
+            },
+            since: record.parked_at,
+            rate: record.rate.per_second,
+            shares_rate: record.rate.is_shared,
+            events: record.events,
+        });
+        parts.chain(self.for_all.clone()).reduce(|one, other| Key {
+            since: one.since.min(other.since),
+            events: one.events + other.events,
+            ..if one.state == KeyState::Retry {
+                one
+            } else {
+                other
+            }
+        })
+    }
+}
+
+/// The parked keys of a store, within a scope. The methods have the contracts of those of `Parking`.
+///
+/// A retry moves events from the part for all destinations to the parts for single ones, so the former is read first.
+#[derive(Clone, Copy)]
+pub struct ParkedKeys<'a> {
+    pub(crate) store: &'a dyn BacklogStore,
+    pub(crate) scope: ParkedScope<'a>,
+}
+
+impl<'a> ParkedKeys<'a> {
+    /// Selects all parked events of a store.
+    pub fn everything(store: &'a dyn BacklogStore) -> Self {
+        Self {
+            store,
+            scope: ParkedScope::Everything,
+        }
+    }
+
+    async fn records(self, group: &str) -> Result<Vec<KeyRecord>, ParkingError> {
+        match self.scope {
+            ParkedScope::ForAll => Ok(Vec::new()),
+            _ => self.store.records(group).await,
+        }
+    }
+
+    async fn includes_for_all(self, group: &str) -> Result<bool, ParkingError> {
+        match self.scope {
+            ParkedScope::Range {
+                destinations: Some(own),
+                ..
+            } if self.scope.may_include_for_all() && self.scope.reaches(group) => {
+                let first = self
+                    .store
+                    .events_for_all(group, None, 1)
+                    .await?
+                    .into_iter()
+                    .next();
+                Ok(first.is_some_and(|first| first.concerns_only(own)))
+            }
+            ParkedScope::Range {
+                destinations: Some(_),
+                ..
+            } => Ok(false),
+            scope => Ok(scope.may_include_for_all()),
+        }
+    }
+
+    /// Returns the combined state of a key's parked parts.
+    pub async fn key(self, group: &str) -> Result<Option<Key>, ParkingError> {
+        let for_all = match self.includes_for_all(group).await? {
+            true => self.store.key_for_all(group).await?,
+            false => None,
+        };
+        let mut records = self.records(group).await?;
+        records.retain(|record| self.scope.includes(record));
+        Ok(ParkedParts { for_all, records }.combined())
+    }
+
+    /// In a range, the result includes the keys that have no part in the scope, which limits the work of one call.
+    pub(crate) async fn parts(
+        self,
+        after: Option<&str>,
+        limit: usize,
+    ) -> Result<Vec<(String, ParkedParts)>, ParkingError> {
+        let for_all = match self.scope.may_include_for_all() {
+            true => self.store.keys_for_all(after, limit).await?,
+            false => Vec::new(),
+        };
+        let mut keys = BTreeMap::<String, ParkedParts>::new();
+        let mut cursor = BacklogId::new(after.unwrap_or_default(), &char::MAX.to_string());
+        // Read beyond `limit` keys, so that the last of them has all of its records.
+        let page_size = limit.saturating_add(1).min(KEYS_PAGE + 1);
+        while self.scope != ParkedScope::ForAll && keys.len() <= limit {
+            let page = self.store.parked(&cursor, page_size).await?;
+            let next = page.get(page_size - 1).map(|last| last.id.clone());
+            for record in page {
+                if self.scope.includes(&record) {
+                    keys.entry(record.id.key.clone())
+                        .or_default()
+                        .records
+                        .push(record);
+                } else if matches!(self.scope, ParkedScope::Range { .. }) {
+                    keys.entry(record.id.key).or_default();
+                }
+            }
+            let Some(next) = next.filter(|next| self.scope.reaches(&next.key)) else {
+                break;
+            };
+            cursor = next;
+        }
+        for (group, key) in for_all {
+            let key = self.includes_for_all(&group).await?.then_some(key);
+            keys.entry(group).or_default().for_all = key;
+        }
+        let keys = keys.into_iter().take(limit);
+        Ok(keys
+            .take_while(|(key, _)| self.scope.reaches(key))
+            .collect())
+    }
+
+    /// Returns up to `limit` parked keys that sort after `after`.
+    pub async fn keys(
+        self,
+        after: Option<&str>,
+        limit: usize,
+    ) -> Result<Vec<(String, Key)>, ParkingError> {
+        let parts = self.parts(after, limit).await?.into_iter();
+        Ok(parts
+            .filter_map(|(group, parts)| Some((group, parts.combined()?)))
+            .collect())
+    }
+
+    /// A page exceeds `limit` if it would otherwise end between two copies of an event. The scope of one destination
+    /// also includes the entries of a key that is waiting.
+    pub async fn events(
+        self,
+        group: &str,
+        after: Option<&str>,
+        limit: usize,
+    ) -> Result<Vec<ParkedEvent>, ParkingError> {
+        let located = self.located_events(group, after, limit).await?;
+        Ok(located.into_iter().map(|(_, parked)| parked).collect())
+    }
+
+    /// Like [`Self::events`]. Each event comes with its destination, unless it is parked for all of them.
+    pub(crate) async fn located_events(
+        self,
+        group: &str,
+        after: Option<&str>,
+        limit: usize,
+    ) -> Result<Vec<(Option<String>, ParkedEvent)>, ParkingError> {
+        let for_all = match self.includes_for_all(group).await? {
+            true => self.store.events_for_all(group, after, limit).await?,
+            false => Vec::new(),
+        };
+        let mut events: Vec<_> = for_all.into_iter().map(|parked| (None, parked)).collect();
+        let (records, from) = (
+            self.records(group).await?,
+            after.map(after_position).unwrap_or_default(),
+        );
+        let selected = records.iter().filter(|record| {
+            self.scope.includes(record)
+                || self.scope == ParkedScope::Destination(&record.id.destination)
+        });
+        for record in selected {
+            let entries = self.store.entries(&record.id, &from, limit).await?;
+            events.extend(entries.into_iter().map(|entry| {
+                (
+                    Some(record.id.destination.clone()),
+                    parked_event(entry, record, &records),
+                )
+            }));
+        }
+        events.sort_by(|(_, one), (_, other)| sort_key(one).cmp(&sort_key(other)));
+        let last = events
+            .get(limit.saturating_sub(1))
+            .map(|(_, last)| last.event.sequence.clone());
+        events.retain(|(_, parked)| {
+            last.as_ref()
+                .is_none_or(|last| parked.event.sequence <= *last)
+        });
+        Ok(events)
+    }
+}
+
+/// Sorts by position. Among the copies of an event, one that has failed comes first.
+fn sort_key(parked: &ParkedEvent) -> (&str, bool) {
+    (&parked.event.sequence, parked.failed.is_none())
+}
+
+/// Converts an entry of `record`. `records` are all records of its key.
+fn parked_event(placed: PlacedEntry, record: &KeyRecord, records: &[KeyRecord]) -> ParkedEvent {
+    let PlacedEntry {
+        position,
+        mut entry,
+        ..
+    } = placed;
+    let is_pending_at = |name: &String| {
+        records
+            .iter()
+            .any(|other| other.id.destination == *name && other.first <= position)
+    };
+    entry.route.others.retain(|name| !is_pending_at(name));
+    let failed = record
+        .failure_at(&position)
+        .map(|history| history.latest.clone());
+    entry.event.sequence = position;
+    ParkedEvent {
+        event: entry.event,
+        parked_at: entry.added_at.max(record.parked_at),
+        failed: failed.or(entry.failed),
+        done: entry.route.others,
+        acknowledged: true,
+    }
+}
+
+/// Implements `Parking::change` within a scope.
+pub async fn change(
+    store: Arc<dyn BacklogStore>,
+    scope: ParkedScope<'_>,
+    change: &Change,
+) -> Result<(), ParkingError> {
+    let scoped = ParkedKeys {
+        store: &*store,
+        scope,
+    };
+    let mut steps = Vec::new();
+    for step in &change.steps {
+        if scoped.includes_for_all(&step.group).await? {
+            steps.push(step.clone());
+        }
+    }
+    let mut for_all = Change {
+        audit: change.audit.clone(),
+        steps,
+    };
+    let only = match scope {
+        ParkedScope::Destination(name) => Some(name),
+        ParkedScope::Range { destinations, .. } => destinations.map(|names| match names {
+            [name] => name.as_str(),
+            _ => "the tenant's destinations",
+        }),
+        ParkedScope::Everything | ParkedScope::ForAll => None,
+    };
+    if let Some(name) = only {
+        let reason = format!("(only at {name}) {}", change.audit.reason);
+        reason.trim_end().clone_into(&mut for_all.audit.reason);
+    }
+    // This call also writes the audit record, which must be durable before anything else changes.
+    store.change_for_all(&for_all).await?;
+    let (backlog, rate) = (
+        Backlog::new(store),
+        RetryRate {
+            per_second: change.audit.rate,
+            is_shared: change.shares_rate(),
+        },
+    );
+    let mut steps_by_key = BTreeMap::<&str, Vec<_>>::new();
+    for step in change.steps.iter().filter(|_| scope != ParkedScope::ForAll) {
+        steps_by_key.entry(&step.group).or_default().push(step);
+    }
+    let backlog = &backlog;
+    let retried_at =
+        matches!(change.audit.what, CommandKind::Retry | CommandKind::Replay).then(wall_ms);
+    let keys = steps_by_key.into_iter().map(|(group, steps)| async move {
+        let records = backlog.store.records(group).await?;
+        for record in records.into_iter().filter(|record| scope.includes(record)) {
+            let mut key = backlog.key(record.id.clone(), Some(record));
+            for step in &steps {
+                let state = match step.state {
+                    KeyState::Parked => BacklogState::Parked,
+                    KeyState::Retry => BacklogState::Retry,
+                };
+                let mut positions = step.remove.clone();
+                positions.dedup();
+                key.change_parked(&positions, state, rate, retried_at)
+                    .await?;
+            }
+        }
+        Ok(())
+    });
+    futures_util::future::try_join_all(keys).await.map(drop)
+}

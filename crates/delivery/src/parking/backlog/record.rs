@@ -1,0 +1,388 @@
+//! The stored records of a backlog. Times are in milliseconds since the Unix epoch.
+
+use hookgate_interfaces::history::held_backlog;
+use hookgate_message::Received;
+use serde::{Deserialize, Serialize};
+
+use super::route_check::RouteCheck;
+use crate::clock::{milliseconds, wall_ms};
+use crate::event::Event;
+use crate::parking::{FailureRecord, ParkingError, checksum, damaged, lease_duration};
+
+/// The maximum length of [`KeyRecord::earlier_routes`], which bounds the size of a record.
+const MAX_EARLIER_ROUTES: usize = 15;
+
+/// The difference between the clocks of two workers, in milliseconds, that does not count as a step.
+pub const MAX_CLOCK_SKEW: u64 = 5000;
+
+/// The start of the error of a key whose destination has no route.
+pub(crate) const WITHOUT_ROUTE: &str = "no route sends this source's events to";
+
+/// The start of the error of a key that waits for entries which are parked at another destination.
+pub const BEHIND_PARKED: &str = "this event has to wait for the key's parked events at";
+
+/// The error of a key that release 0.3.0 has suspended; see [`BacklogEntry::mark_behind_handover`].
+pub const BEHIND_HANDOVER: &str = "this event arrived while earlier ones were moving here: \
+    a worker of a later release continues the key, and so does `parked retry`";
+
+/// Returns whether an error is that of a suspended key. The text marks it, because earlier releases would erase a field.
+pub(crate) fn is_suspension(error: &str) -> bool {
+    error.starts_with(WITHOUT_ROUTE) || error.starts_with(BEHIND_PARKED) || error == BEHIND_HANDOVER
+}
+
+/// Identifies the backlog of one ordering key at one destination.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct BacklogId {
+    /// The ordering key.
+    pub key: String,
+    /// The destination's name.
+    pub destination: String,
+}
+
+impl BacklogId {
+    /// Identifies a key at a destination.
+    pub fn new(key: &str, destination: &str) -> Self {
+        Self {
+            key: key.to_owned(),
+            destination: destination.to_owned(),
+        }
+    }
+}
+
+/// The state of a key at one destination.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum BacklogState {
+    /// Workers deliver the entries when they are due.
+    #[default]
+    Waiting,
+    /// The entries wait for an operator.
+    Parked,
+    /// The key is parked, and an operator has asked for its entries to be delivered.
+    Retry,
+}
+
+/// The rate limit of an operator's retry.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RetryRate {
+    /// The maximum number of events per second, or 0 for no limit.
+    pub per_second: u32,
+    /// Whether all keys with this flag share the limit.
+    pub is_shared: bool,
+}
+
+/// The exclusive right to attempt a key's entries.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LeaseRecord {
+    /// The id of the worker that holds the lease.
+    pub worker: u64,
+    /// Distinguishes the tasks of one worker.
+    pub token: u64,
+    /// The end of the lease, in milliseconds since the Unix epoch.
+    pub until: u64,
+}
+
+/// The state of an event's retries, in a form that another worker can continue. Times are in milliseconds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SavedRetries {
+    /// The failures that count toward the limit on attempts.
+    pub counted: u32,
+    /// The number of all failures.
+    pub failures: u32,
+    /// The id of the circuit breaker that counted `deliveries`.
+    pub breaker: u64,
+    /// The destination's count of deliveries when this state was saved.
+    pub deliveries: u64,
+    /// The time of the latest failure, since the Unix epoch.
+    pub(crate) failed_at: u64,
+    /// The time of saving, since the Unix epoch.
+    pub(crate) saved_at: u64,
+    /// The event's age at that time.
+    pub(crate) age: u64,
+    /// The destination's total paused time at that time.
+    pub paused: u64,
+}
+
+/// The failed attempts of one event at one destination.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FailureHistory {
+    /// The most recent failure.
+    pub latest: FailureRecord,
+    /// `None` if the attempts have ended, so that a retry starts counting again.
+    pub retries: Option<SavedRetries>,
+}
+
+impl From<FailureRecord> for FailureHistory {
+    fn from(latest: FailureRecord) -> Self {
+        Self {
+            latest,
+            retries: None,
+        }
+    }
+}
+
+/// How an event was routed when it became an entry.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EntryRoute {
+    /// The tenant's name.
+    pub tenant: String,
+    /// The source's name.
+    pub source: String,
+    /// The event's type.
+    pub kind: String,
+    /// The other destinations, each of which has received the event or has an entry of its own.
+    pub others: Vec<String>,
+    /// All destinations whose routes matched, whatever their filters said, sorted. `None` in the entries of earlier releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub matched: Option<Vec<String>>,
+    /// Whether the event has passed the destination's filters, which then do not run again.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_passed: bool,
+    /// The digest of the destination's filters, if they had yet to run when the entry was added.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pending_filters: Option<u64>,
+    /// With `pending_filters`, the digest of the event's other destinations and their filters.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub other_filters: Option<u64>,
+    /// With `pending_filters`, a digest of each undecided destination and its filters.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub undecided: Vec<u64>,
+}
+
+impl EntryRoute {
+    /// Copies the attributes by which an event is routed.
+    pub fn of(event: &Received<'_>) -> Self {
+        Self {
+            tenant: event.tenant.to_owned(),
+            source: event.source.to_owned(),
+            kind: event.kind.to_owned(),
+            ..Self::default()
+        }
+    }
+
+    /// Returns the route as a key's record keeps it. The record has room for few routes, and does not need the details.
+    #[must_use]
+    pub fn summary(&self) -> Self {
+        Self {
+            tenant: self.tenant.clone(),
+            source: self.source.clone(),
+            kind: self.kind.clone(),
+            others: self.others.clone(),
+            ..Self::default()
+        }
+    }
+
+    /// Returns whether the entry may be the only copy for all destinations that `others` lacks. Releases up to 0.3.0 store
+    /// a new event like that, behind a backlog that is moving.
+    pub fn may_stand_for_others(&self) -> bool {
+        self.matched.is_none() && !self.has_passed && self.pending_filters.is_none()
+    }
+}
+
+/// States that a change of the routes has kept events from a destination, although their [`EntryRoute::others`] name it.
+/// Only releases up to 0.3.0 add departures, apart from the one in [`super::mixed_fleet`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Departure {
+    /// The destination's name.
+    pub destination: String,
+    /// The type of the events, or `None` for all types.
+    pub kind: Option<String>,
+}
+
+/// The record of a key that has entries at a destination.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeyRecord {
+    /// The ordering key and the destination.
+    pub id: BacklogId,
+    /// A random number that every write replaces. A counter could repeat after the record has been deleted.
+    pub version: i64,
+    /// Whether the entries are delivered or parked.
+    pub state: BacklogState,
+    /// The number of entries.
+    pub events: u64,
+    /// The position of the first entry.
+    pub first: String,
+    /// No entry has a higher position than this.
+    pub last: String,
+    /// No entry is larger than this, in bytes.
+    pub largest: usize,
+    /// When the first entry was added.
+    pub oldest: u64,
+    /// The earliest time for the next attempt of a waiting key.
+    pub due: u64,
+    /// When the key was parked, in milliseconds since the Unix epoch.
+    pub parked_at: u64,
+    /// The rate limit of an operator's retry.
+    pub rate: RetryRate,
+    /// The lease of the worker that is processing the key.
+    pub lease: Option<LeaseRecord>,
+    /// The number of leases on the first entry that were never released.
+    pub interrupted: u32,
+    /// The position and the failures of the entry that failed last.
+    pub failure: Option<(String, FailureHistory)>,
+    /// The route of the entry that was added last.
+    pub route: EntryRoute,
+    /// The distinct routes of earlier entries, which may have been removed since.
+    pub earlier_routes: Vec<EntryRoute>,
+    /// The handovers of entries to other destinations.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub departures: Vec<Departure>,
+    /// The routes with which the entries agree.
+    #[serde(default)]
+    pub check: RouteCheck,
+    /// When an operator asked for a retry with the current routes. Other causes of a retry, such as `skip`, do not set it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retried_at: Option<u64>,
+    /// The time of the latest write, or 0 if an earlier release has made it.
+    #[serde(default)]
+    pub written_at: u64,
+    /// Set instead of entries in the record of an incident; see `notify::store`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub incident: Option<Box<str>>,
+}
+
+impl KeyRecord {
+    /// Returns whether the key's state is [`BacklogState::Waiting`].
+    pub fn is_waiting(&self) -> bool {
+        self.state == BacklogState::Waiting
+    }
+
+    /// Returns whether the key is parked because of a change of the routes, and continues by itself.
+    pub fn is_suspended(&self) -> bool {
+        self.state == BacklogState::Parked
+            && (self.failure.as_ref()).is_some_and(|(_, history)| {
+                history.latest.attempts == 0 && is_suspension(&history.latest.error)
+            })
+    }
+
+    /// Returns whether the entries have yet to be routed, because their tenant was paused or unknown.
+    pub fn is_held(&self) -> bool {
+        self.id.destination.ends_with(')')
+            && self.id.destination == held_backlog(&self.route.tenant)
+    }
+
+    /// Returns false if [`Self::routes`] may lack the route of an entry.
+    pub fn lists_all_routes(&self) -> bool {
+        self.earlier_routes.len() < MAX_EARLIER_ROUTES
+    }
+
+    /// Returns the failures of the entry at `position`.
+    pub fn failure_at(&self, position: &str) -> Option<&FailureHistory> {
+        let (at, history) = self.failure.as_ref()?;
+        (at == position).then_some(history)
+    }
+
+    /// Returns the routes of the entries, and possibly those of removed ones.
+    pub fn routes(&self) -> impl Iterator<Item = &EntryRoute> {
+        std::iter::once(&self.route).chain(&self.earlier_routes)
+    }
+
+    /// Returns the destinations that events of the type `kind` have departed from.
+    fn departed_from<'a>(&'a self, kind: &'a str) -> impl Iterator<Item = &'a str> {
+        self.departures
+            .iter()
+            .filter(move |departure| departure.kind.as_ref().is_none_or(|own| own == kind))
+            .map(|departure| &*departure.destination)
+    }
+
+    /// Returns the other destinations that have received the event of an entry with this route, or will receive it.
+    pub fn served<'a>(&self, route: &'a EntryRoute) -> Vec<&'a str> {
+        let others = route.others.iter().map(String::as_str);
+        others
+            .filter(|other| !self.departed_from(&route.kind).any(|name| name == *other))
+            .collect()
+    }
+
+    /// Moves the times back if the record was written in the future, which means that a clock has been set back.
+    pub fn correct_times(&mut self, now: u64) {
+        let lease_length = milliseconds(lease_duration());
+        let written_at = if self.written_at == 0 {
+            let failed_at = self
+                .failure
+                .as_ref()
+                .map(|(_, history)| history.latest.last_at);
+            let leased_at = self
+                .lease
+                .map(|lease| lease.until.saturating_sub(lease_length));
+            failed_at
+                .max(leased_at)
+                .unwrap_or_default()
+                .max(self.oldest)
+        } else {
+            self.written_at
+        };
+        if written_at > now + MAX_CLOCK_SKEW {
+            self.due = now + self.due.saturating_sub(written_at);
+            self.oldest = self.oldest.saturating_sub(written_at - now);
+            self.parked_at = self.parked_at.min(now);
+            self.retried_at = None;
+            if let Some(lease) = &mut self.lease {
+                lease.until = lease.until.min(now + lease_length);
+            }
+        }
+    }
+}
+
+/// One event in a backlog. The event's `sequence` is its sequence number in the queue.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BacklogEntry {
+    /// The stored event.
+    pub event: Event,
+    /// When the entry was added, in milliseconds since the Unix epoch.
+    pub added_at: u64,
+    /// The attributes by which the event was routed.
+    pub route: EntryRoute,
+    /// The destination from whose backlog a change of the routes has moved the event.
+    pub moved_from: Option<String>,
+    /// Why the event is parked without an attempt, if it is.
+    pub failed: Option<FailureRecord>,
+}
+
+impl BacklogEntry {
+    /// Serializes the entry as JSON without the event's body, followed by a newline and the body.
+    pub fn encode(&mut self) -> Result<Vec<u8>, ParkingError> {
+        let body = std::mem::take(&mut self.event.body);
+        let encoded = checksum::encode(self, Some(&body));
+        self.event.body = body;
+        encoded.map(String::into_bytes)
+    }
+
+    /// Verifies and parses a stored entry.
+    pub fn decode(bytes: &[u8]) -> Result<Self, ParkingError> {
+        let (head, body) = crate::parking::split_body(checksum::verified(bytes)?)?;
+        let mut entry: Self = serde_json::from_slice(head)?;
+        body.clone_into(&mut entry.event.body);
+        entry
+            .failed
+            .take_if(|failed| failed.error == BEHIND_HANDOVER);
+        Ok(entry)
+    }
+
+    /// Returns the placeholder of an entry that cannot be decoded.
+    pub(super) fn damaged(key: &str, position: &str, bytes: &[u8]) -> Self {
+        let salvaged = damaged::salvage::<Self>(bytes);
+        Self {
+            added_at: salvaged
+                .as_ref()
+                .map_or_else(wall_ms, |entry| entry.added_at),
+            route: salvaged
+                .as_ref()
+                .map(|entry| entry.route.clone())
+                .unwrap_or_default(),
+            event: damaged::placeholder(salvaged.map(|entry| entry.event), key, position),
+            moved_from: None,
+            failed: Some(damaged::failure()),
+        }
+    }
+}
+
+/// An entry that has been read from the store.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PlacedEntry {
+    /// The entry's sort key within its ordering key.
+    pub position: String,
+    /// The stored size in bytes.
+    pub size: usize,
+    /// The stored entry.
+    pub entry: BacklogEntry,
+}

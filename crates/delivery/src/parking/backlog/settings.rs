@@ -1,0 +1,130 @@
+//! The settings that all workers share through the store: whether the backlog is on, and which destinations are paused.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::store::{BacklogStore, StoreOverview};
+use crate::parking::ParkingError;
+
+/// The backlog setting that applies until `migrate` turns the backlog on or off. It is `true` in every new parking store,
+/// because no older worker can be using that.
+pub const ENABLED_BY_DEFAULT: &str = "enabled-by-default";
+
+/// The setting that `migrate` writes: `true` or `false`.
+pub const ENABLED: &str = "enabled";
+
+/// The setting with the store's random id.
+pub const STORE_ID: &str = "identity:id";
+
+/// The prefix of a destination's [`PauseRecord`].
+const PAUSE: &str = "pause:";
+
+/// The pauses of one destination, in milliseconds.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PauseRecord {
+    /// The start of the current pause, since the Unix epoch.
+    pub since: Option<u64>,
+    /// The total length of the pauses that have ended.
+    pub(crate) ended: u64,
+}
+
+impl PauseRecord {
+    /// Returns the total time for which the destination has been paused.
+    pub fn total(self, now: u64) -> u64 {
+        self.ended + self.since.map_or(0, |since| now.saturating_sub(since))
+    }
+}
+
+/// The settings that all workers of a store share.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct BacklogSettings {
+    /// False if the store needs a migration before it can hold settings.
+    pub is_supported: bool,
+    /// Whether events may be added to backlogs.
+    pub is_enabled: bool,
+    pauses: BTreeMap<String, PauseRecord>,
+}
+
+impl BacklogSettings {
+    /// Reads the settings from a store.
+    pub async fn read(store: &dyn BacklogStore) -> Result<Self, ParkingError> {
+        Self::of(&store.overview().await?)
+    }
+
+    /// Parses the settings in a store's overview.
+    pub fn of(overview: &StoreOverview) -> Result<Self, ParkingError> {
+        let Some(stored) = &overview.settings else {
+            return Ok(Self::default());
+        };
+        let mut pauses = BTreeMap::new();
+        for (name, value) in stored {
+            if let Some(destination) = name.strip_prefix(PAUSE) {
+                pauses.insert(destination.to_owned(), serde_json::from_str(value)?);
+            }
+        }
+        let enabled = stored.get(ENABLED).or(stored.get(ENABLED_BY_DEFAULT));
+        Ok(Self {
+            is_supported: true,
+            is_enabled: enabled.is_some_and(|value| value == "true"),
+            pauses,
+        })
+    }
+
+    /// Returns a destination's pause record, which is empty if it was never paused.
+    pub fn pause(&self, destination: &str) -> PauseRecord {
+        self.pauses.get(destination).copied().unwrap_or_default()
+    }
+
+    /// Returns the paused destinations of a tenant.
+    pub fn paused_of(&self, tenant: &str) -> Vec<String> {
+        let is_owned = |name: &str| {
+            name.split_once('/')
+                .is_some_and(|(owner, _)| owner == tenant)
+        };
+        let paused = self
+            .pauses
+            .iter()
+            .filter(|(name, pause)| pause.since.is_some() && is_owned(name));
+        paused.map(|(name, _)| name.clone()).collect()
+    }
+
+    /// Returns the names that are paused or have been.
+    pub fn recorded_names(&self) -> impl Iterator<Item = &String> {
+        self.pauses.keys()
+    }
+
+    /// Removes the record of a destination's pauses, from the store and from this copy of its settings.
+    pub async fn forget(
+        &mut self,
+        store: &dyn BacklogStore,
+        destination: &str,
+    ) -> Result<(), ParkingError> {
+        self.pauses.remove(destination);
+        store.remove_setting(&format!("{PAUSE}{destination}")).await
+    }
+
+    /// Pauses or resumes a destination, in the store and in this copy of its settings.
+    pub async fn set_paused(
+        &mut self,
+        store: &dyn BacklogStore,
+        destination: &str,
+        is_paused: bool,
+        now: u64,
+    ) -> Result<(), ParkingError> {
+        let before = self.pause(destination);
+        if before.since.is_some() == is_paused {
+            return Ok(());
+        }
+        let after = PauseRecord {
+            since: is_paused.then_some(now),
+            ended: before.total(now),
+        };
+        let name = format!("{PAUSE}{destination}");
+        store
+            .put_setting(&name, &serde_json::to_string(&after)?)
+            .await?;
+        self.pauses.insert(destination.to_owned(), after);
+        Ok(())
+    }
+}

@@ -1,0 +1,193 @@
+//! The interface between the backlog and a parking store.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+
+use super::record::{BacklogEntry, BacklogId, KeyRecord, PlacedEntry};
+use crate::parking::change::Change;
+use crate::parking::{Key, ParkedEvent, ParkingError};
+
+/// The backlog of a built-in parking store. It has no public methods.
+#[derive(Clone)]
+pub struct BacklogHandle(#[doc(hidden)] pub Arc<dyn BacklogStore>);
+
+/// Everything that must be known before an event from the queue is delivered.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct KeyLookup {
+    /// False if the key is certainly not parked for all destinations.
+    pub may_be_parked: bool,
+    /// The key's records, in the order of their destinations.
+    pub records: Vec<KeyRecord>,
+    /// The event's progress record, read no earlier than `records`.
+    pub done: Vec<String>,
+}
+
+/// The settings and totals of a store.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct StoreOverview {
+    /// The stored values by name, or `None` if the store needs a migration before it can hold any.
+    pub settings: Option<BTreeMap<String, String>>,
+    /// The number of entries of waiting keys, by destination and tenant.
+    pub totals: BTreeMap<(String, String), u64>,
+}
+
+/// The replacement of one key record.
+#[derive(Debug, Clone)]
+pub struct KeyChange {
+    /// The ordering key and the destination.
+    pub id: BacklogId,
+    /// The change applies only if the stored record has this record's version, or if both are missing.
+    pub before: Option<KeyRecord>,
+    /// The new record, or `None` to delete it.
+    pub after: Option<KeyRecord>,
+    /// The position and the bytes of an entry to add.
+    pub add: Option<(String, Vec<u8>)>,
+    /// The positions and sizes of the entries to remove.
+    pub remove: Vec<(String, usize)>,
+}
+
+impl KeyChange {
+    /// Returns the version that the stored record must have, or `None` if there must be no record.
+    pub fn expected_version(&self) -> Option<i64> {
+        self.before.as_ref().map(|record| record.version)
+    }
+
+    /// Adds the change's effect on the totals to `differences`.
+    pub fn count<'a>(&'a self, differences: &mut BTreeMap<(&'a str, &'a str), i64>) {
+        for (record, sign) in [(&self.before, -1), (&self.after, 1)] {
+            if let Some(record) = record.as_ref().filter(|record| record.is_waiting()) {
+                let total = (&*record.id.destination, &*record.route.tenant);
+                *differences.entry(total).or_default() += sign * record.events.cast_signed();
+            }
+        }
+    }
+}
+
+/// One atomic write.
+#[derive(Debug, Clone)]
+pub struct BacklogWrite {
+    /// The conditional change to a key.
+    pub change: Option<KeyChange>,
+    /// An idempotency key and its new progress record. An empty list deletes the record.
+    pub progress: Option<(String, Vec<String>)>,
+}
+
+/// A durable store for backlogs. All reads are strongly consistent.
+///
+/// # Cancel safety
+///
+/// If a future is dropped or fails, each of its writes has taken effect completely or not at all.
+///
+/// # What this does not do
+///
+/// The store does not interpret leases, states or entries. It only indexes and counts the records.
+#[async_trait]
+pub trait BacklogStore: Send + Sync + 'static {
+    /// Returns whether several workers can use the store at the same time.
+    fn is_shared(&self) -> bool;
+
+    /// Returns how often a worker looks for changes that other processes have made.
+    fn poll_interval(&self) -> Duration {
+        Duration::from_millis(500)
+    }
+
+    /// Returns unused space to the file system until it is dropped. A database server does that by itself.
+    async fn reclaim_space(&self) {}
+
+    /// Reads the state of a key, and the progress of the event with the idempotency key `effect`.
+    async fn lookup(&self, key: &str, effect: &str) -> Result<KeyLookup, ParkingError>;
+
+    /// Returns a key's records, in the order of their destinations.
+    async fn records(&self, key: &str) -> Result<Vec<KeyRecord>, ParkingError>;
+
+    /// Reads the record of a key at one destination.
+    async fn record(&self, id: &BacklogId) -> Result<Option<KeyRecord>, ParkingError> {
+        let records = self.records(&id.key).await?;
+        Ok(records.into_iter().find(|record| record.id == *id))
+    }
+
+    /// Returns up to `limit` entries whose position is `from` or higher, in order.
+    async fn entries(
+        &self,
+        id: &BacklogId,
+        from: &str,
+        limit: usize,
+    ) -> Result<Vec<PlacedEntry>, ParkingError>;
+
+    /// Applies writes that concern different key records and different progress records. Returns for each whether its
+    /// condition held.
+    async fn write(&self, writes: Vec<BacklogWrite>) -> Vec<Result<bool, ParkingError>>;
+
+    /// Returns up to `limit` of a destination's waiting keys with the times at which they are due, earliest first.
+    async fn due(
+        &self,
+        destination: &str,
+        limit: usize,
+    ) -> Result<Vec<(u64, String)>, ParkingError>;
+
+    /// Returns the lowest `oldest` of a destination's waiting keys.
+    async fn oldest(&self, destination: &str) -> Result<Option<u64>, ParkingError>;
+
+    /// Returns up to `limit` records that are not waiting and whose id sorts after `after`, in the order of their ids.
+    async fn parked(&self, after: &BacklogId, limit: usize)
+    -> Result<Vec<KeyRecord>, ParkingError>;
+
+    /// Reads the settings and the sizes of all backlogs.
+    async fn overview(&self) -> Result<StoreOverview, ParkingError>;
+
+    /// Adds or replaces a setting.
+    async fn put_setting(&self, name: &str, value: &str) -> Result<(), ParkingError>;
+
+    /// Removes a setting that [`Self::overview`] has returned.
+    async fn remove_setting(&self, name: &str) -> Result<(), ParkingError>;
+
+    /// Like `Parking::key`, for keys that are parked for all destinations.
+    async fn key_for_all(&self, group: &str) -> Result<Option<Key>, ParkingError>;
+
+    /// Like `Parking::keys`, for keys that are parked for all destinations.
+    async fn keys_for_all(
+        &self,
+        after: Option<&str>,
+        limit: usize,
+    ) -> Result<Vec<(String, Key)>, ParkingError>;
+
+    /// Like `Parking::events`, for keys that are parked for all destinations.
+    async fn events_for_all(
+        &self,
+        group: &str,
+        after: Option<&str>,
+        limit: usize,
+    ) -> Result<Vec<ParkedEvent>, ParkingError>;
+
+    /// Like `Parking::change`, for keys that are parked for all destinations.
+    async fn change_for_all(&self, change: &Change) -> Result<(), ParkingError>;
+}
+
+/// Returns the lowest string that sorts after `position`. Positions contain no character below `+`.
+pub fn after_position(position: &str) -> String {
+    format!("{position}!")
+}
+
+/// Decodes a stored entry. A damaged one becomes a placeholder.
+pub fn placed(key: &str, position: &str, bytes: &[u8]) -> PlacedEntry {
+    PlacedEntry {
+        position: position.to_owned(),
+        size: bytes.len(),
+        entry: BacklogEntry::decode(bytes)
+            .unwrap_or_else(|_| BacklogEntry::damaged(key, position, bytes)),
+    }
+}
+
+/// Converts the result of one transaction into a result for each of its `count` writes.
+pub fn result_per_write(
+    result: Result<Vec<bool>, ParkingError>,
+    count: usize,
+) -> Vec<Result<bool, ParkingError>> {
+    match result {
+        Ok(applied) => applied.into_iter().map(Ok).collect(),
+        Err(error) => (0..count).map(|_| Err(error.duplicate())).collect(),
+    }
+}

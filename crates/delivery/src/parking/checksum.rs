@@ -1,0 +1,120 @@
+//! Adds a checksum to a stored event, and verifies it.
+//!
+//! A stored event begins with a JSON object. The checksum is that object's first field, which earlier releases ignore, and
+//! is the CRC-32 of all bytes that follow it.
+
+use serde::Serialize;
+
+use super::{ParkedEvent, ParkingError};
+
+const START: &str = "{\"checksum\":\"";
+
+/// The length of the field, with its eight digits, closing quote and comma.
+const FIELD_LENGTH: usize = START.len() + 10;
+
+fn field(checksum: u32) -> String {
+    format!("{START}{checksum:08x}\",")
+}
+
+/// Serializes a struct with a checksum. A `body` follows it after a newline.
+pub fn encode(head: &impl Serialize, body: Option<&str>) -> Result<String, ParkingError> {
+    let head = serde_json::to_string(head)?;
+    let parts = [
+        &head[1..],
+        body.map_or("", |_| "\n"),
+        body.unwrap_or_default(),
+    ];
+    let mut checksum = crc32fast::Hasher::new();
+    for part in parts {
+        checksum.update(part.as_bytes());
+    }
+    let [fields, newline, body] = parts;
+    Ok([&field(checksum.finalize()), fields, newline, body].concat())
+}
+
+/// Returns whether a stored event begins with a checksum.
+pub fn has_checksum(stored: &[u8]) -> bool {
+    stored.starts_with(START.as_bytes())
+}
+
+/// Returns false if a stored event does not match its checksum. Releases up to 0.3.0 store none.
+pub fn is_intact(stored: &[u8]) -> bool {
+    !has_checksum(stored)
+        || stored
+            .split_at_checked(FIELD_LENGTH)
+            .is_some_and(|(found, rest)| found == field(crc32fast::hash(rest)).as_bytes())
+}
+
+/// Returns the stored bytes, or an error if they do not match their checksum.
+pub fn verified(stored: &[u8]) -> Result<&[u8], ParkingError> {
+    if is_intact(stored) {
+        Ok(stored)
+    } else {
+        Err(ParkingError::damaged(
+            "an event does not match its checksum",
+        ))
+    }
+}
+
+/// Reads an event that is parked for all destinations.
+pub fn decode_parked(stored: &[u8]) -> Result<ParkedEvent, ParkingError> {
+    Ok(serde_json::from_slice(verified(stored)?)?)
+}
+
+#[cfg(test)]
+mod tests {
+    use hookgate_message::Received;
+
+    use super::*;
+    use crate::parking::backlog::record::{BacklogEntry, EntryRoute};
+    use crate::parking::backlog::store::placed;
+    use crate::parking::damaged::parked_or_placeholder;
+    use crate::testing::sample;
+
+    fn with_each_bit_changed(stored: &[u8]) -> impl Iterator<Item = Vec<u8>> {
+        (0..stored.len() * 8).map(|bit| {
+            let mut changed = stored.to_vec();
+            changed[bit / 8] ^= 1 << (bit % 8);
+            changed
+        })
+    }
+
+    #[test]
+    fn any_changed_bit_gives_the_original_event_or_one_that_cannot_be_sent() {
+        let event = sample("key", "e0", 1);
+        let mut entry = BacklogEntry {
+            event: event.clone(),
+            added_at: 1,
+            route: EntryRoute::default(),
+            moved_from: None,
+            failed: None,
+        };
+        let parked = ParkedEvent {
+            event,
+            parked_at: 1,
+            failed: None,
+            done: Vec::new(),
+            acknowledged: true,
+        };
+        let stored_entry = entry.encode().unwrap();
+        let stored_parked = encode(&parked, None).unwrap();
+        // Earlier releases read the record as plain JSON.
+        assert_eq!(
+            serde_json::from_str::<ParkedEvent>(&stored_parked).unwrap(),
+            parked
+        );
+        let entries = with_each_bit_changed(&stored_entry)
+            .map(|bytes| placed("key", "1", &bytes).entry)
+            .filter_map(|read| (read != entry).then_some(read.event));
+        let events = with_each_bit_changed(stored_parked.as_bytes())
+            .map(|bytes| parked_or_placeholder("key", "1", &bytes))
+            .filter_map(|read| (read != parked).then_some(read.event));
+        for event in entries.chain(events) {
+            assert!(event.is_damaged() && Received::read_unresolved(&event.whole()).is_err());
+            assert_eq!(
+                (event.group(), &*event.sequence, &*event.body),
+                ("key", "1", "")
+            );
+        }
+    }
+}

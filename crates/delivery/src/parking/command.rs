@@ -1,0 +1,354 @@
+//! Runs operator commands on parked keys, one page of keys at a time. The same code runs against a stopped worker's
+//! file, against a shared store, and in a running worker's admin listener. Every change writes an audit record.
+
+pub mod filter;
+mod removals;
+pub mod report;
+mod skip;
+
+pub use filter::KeyFilter;
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+pub use removals::RelatedStores;
+use removals::Removals;
+pub use report::{DetailedReport, Report, Row, SkippedPart};
+use serde::{Deserialize, Serialize};
+use skip::ItemSkip;
+pub use skip::SkipUnit;
+
+pub use super::change::{Audit, Change, CommandKind, Step};
+use super::view::ParkedView;
+use super::{EVENTS_PAGE, Key, KeyState, Parking, ParkingError};
+use crate::event::Event;
+use crate::parking::backlog::parked::ParkedScope;
+use crate::parking::backlog::record::is_suspension;
+
+/// The released log target.
+const LOG_TARGET: &str = "hookgate_consumer::parking::command";
+
+/// The number of keys that are examined per page.
+const PAGE: usize = 100;
+
+/// The number of keys whose events are read concurrently.
+const AT_ONCE: usize = 16;
+
+/// The default number of events per key that `show` returns.
+const SHOWN: usize = 100;
+
+/// An operator's command to inspect or change parked keys.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Command {
+    /// The operation to perform.
+    pub what: CommandKind,
+    /// The filter that selects the keys.
+    pub which: KeyFilter,
+    /// If set, selects only keys that contain the event with this id.
+    pub id: Option<String>,
+    /// The key after which the page starts.
+    pub after: Option<String>,
+    /// The maximum number of keys per page.
+    pub limit: Option<usize>,
+    /// The maximum number of events per key that `show` returns.
+    pub events: Option<usize>,
+    /// Whether to report the affected keys without changing them.
+    #[serde(default)]
+    pub dry_run: bool,
+    /// The maximum number of events per second during a retry, or 0 for no limit.
+    #[serde(default)]
+    pub rate: u32,
+    /// The operator's name, for the audit record.
+    #[serde(default)]
+    pub who: String,
+    /// The reason for the change, for the audit record.
+    #[serde(default)]
+    pub reason: String,
+}
+
+impl Command {
+    /// Returns whether the command modifies the parking store.
+    pub fn changes(&self) -> bool {
+        !self.dry_run && !matches!(self.what, CommandKind::List | CommandKind::Show)
+    }
+
+    /// Returns whether the command removes events without delivering them.
+    #[doc(hidden)]
+    pub fn removes(&self) -> bool {
+        !self.dry_run && matches!(self.what, CommandKind::Skip | CommandKind::Drop)
+    }
+
+    /// Runs the command on all pages and returns the combined report.
+    pub async fn run(&self, parking: &impl Parking, now: u64) -> Result<Report, ParkingError> {
+        self.run_recorded(parking, &RelatedStores::default(), now)
+            .await
+    }
+
+    /// Runs the command, and applies its removals to the related stores.
+    #[doc(hidden)]
+    pub async fn run_recorded(
+        &self,
+        parking: &impl Parking,
+        related: &RelatedStores,
+        now: u64,
+    ) -> Result<Report, ParkingError> {
+        let mut report = self.page_at(parking, None, related, now).await?;
+        while let after @ Some(_) = report.next.take() {
+            report.extend(
+                Self {
+                    after,
+                    ..self.clone()
+                }
+                .page_at(parking, None, related, now)
+                .await?,
+            );
+        }
+        Ok(report)
+    }
+
+    /// Runs the command on one page. A page may have no matching keys even if more pages follow.
+    pub async fn page(&self, parking: &impl Parking, now: u64) -> Result<Report, ParkingError> {
+        self.page_at(parking, None, &RelatedStores::default(), now)
+            .await
+    }
+
+    /// Like [`Self::page`]. With a `destination`, selects only the events that are parked for that destination alone.
+    #[doc(hidden)]
+    pub async fn page_at(
+        &self,
+        parking: &impl Parking,
+        destination: Option<&str>,
+        related: &RelatedStores,
+        now: u64,
+    ) -> Result<Report, ParkingError> {
+        let page = self.page_in(parking, scope_of(destination), SkipUnit::Item, related, now);
+        Ok(Box::pin(page).await?.report)
+    }
+
+    /// Like [`Self::page`], within a scope.
+    #[doc(hidden)]
+    pub async fn page_in(
+        &self,
+        parking: &impl Parking,
+        scope: ParkedScope<'_>,
+        unit: SkipUnit,
+        related: &RelatedStores,
+        now: u64,
+    ) -> Result<DetailedReport, ParkingError> {
+        let parking = &ParkedView::new(parking, scope);
+        let mut keys = if let Some(group) = &self.which.key {
+            vec![(group.clone(), parking.key(group).await?)]
+        } else {
+            let parts = parking
+                .parts(self.after.as_deref(), PAGE + 1)
+                .await?
+                .into_iter();
+            parts
+                .map(|(group, parts)| (group, parts.combined()))
+                .collect()
+        };
+        let mut report = Report::default();
+        if keys.len() > PAGE {
+            keys.pop();
+            report.next = keys.last().map(|(group, _)| group.clone());
+        }
+        let keys: Vec<_> = keys
+            .into_iter()
+            .filter_map(|(group, key)| Some((group, key?)))
+            .collect();
+        let mut rows = stream::iter(keys)
+            .map(|(group, key)| self.row(parking, group, key))
+            .buffered(AT_ONCE);
+        while let Some(row) = rows.try_next().await? {
+            let Some(row) = row else { continue };
+            if Some(report.keys.len()) == self.limit {
+                report.next = report.keys.last().map(|row| row.key.clone());
+                break;
+            }
+            match self.spares(&row) {
+                true => report.spared.push(row),
+                false => report.keys.push(row),
+            }
+        }
+        // Reads that are no longer polled would keep their connections.
+        drop(rows);
+        let mut plans = Vec::new();
+        if self.what == CommandKind::Skip && unit == SkipUnit::Item {
+            plans = Box::pin(skip::plan(parking, &mut report)).await?;
+        }
+        if self.changes() && !report.keys.is_empty() {
+            self.change(parking, &report.keys, &plans, related, now)
+                .await?;
+            report.changed = true;
+        }
+        let skipped = plans.iter().flat_map(ItemSkip::parts).collect();
+        Ok(DetailedReport { report, skipped })
+    }
+
+    /// Returns a key's report row, or `None` if the command does not select the key.
+    async fn row(
+        &self,
+        parking: &ParkedView<'_, impl Parking>,
+        group: String,
+        key: Key,
+    ) -> Result<Option<Row>, ParkingError> {
+        let (which, is_replay) = (&self.which, self.what == CommandKind::Replay);
+        let is_stopped = self.what == CommandKind::Stop && key.state == KeyState::Parked;
+        if is_stopped || !(is_replay || which.has_time(key.since)) {
+            return Ok(None);
+        }
+        let first = parking.first(&group).await?;
+        let Some(first) = first.filter(|first| {
+            which.has_source(&first.event) && (is_replay || which.has_kind(&first.event))
+        }) else {
+            return Ok(None);
+        };
+        let mut row = Row::new(&key, &first);
+        let is_sought = |event: &Event| match is_replay {
+            true => {
+                which.has_kind(event) && which.has_time(event.received_at().unwrap_or(key.since))
+            }
+            false => self.id.as_deref().is_none_or(|id| id == event.id()),
+        };
+        let sought = match is_sought(&first.event) {
+            true => Some(first),
+            false if key.events == 1 => None,
+            false => {
+                parking
+                    .find(&group, Some(first.event.sequence), is_sought)
+                    .await?
+            }
+        };
+        let Some(sought) = sought else {
+            return Ok(None);
+        };
+        if self.what == CommandKind::Show {
+            row.all = match self.id {
+                Some(_) => vec![sought],
+                None => {
+                    parking
+                        .events(&group, None, self.events.unwrap_or(SHOWN))
+                        .await?
+                }
+            };
+        }
+        Ok(Some(row))
+    }
+
+    /// Returns whether `skip` must leave this key unchanged, because its first event is not the one selected by `id`
+    /// or, without an id, has not failed. This makes it safe to run `skip` twice.
+    #[doc(hidden)]
+    pub fn spares(&self, row: &Row) -> bool {
+        self.what == CommandKind::Skip
+            && self
+                .id
+                .as_ref()
+                .map_or(row.error.as_deref().is_none_or(is_suspension), |id| {
+                    *id != row.first
+                })
+    }
+
+    async fn change(
+        &self,
+        parking: &ParkedView<'_, impl Parking>,
+        rows: &[Row],
+        plans: &[ItemSkip],
+        related: &RelatedStores,
+        now: u64,
+    ) -> Result<(), ParkingError> {
+        let (mut change, mut removals) = (Change::new(self, now), Removals::new(self, related));
+        for row in rows {
+            if plans.iter().any(|plan| plan.is_for(row)) {
+                continue;
+            }
+            if self.what == CommandKind::Skip {
+                let copies = parking.located_events(&row.key, None, 1).await?.into_iter();
+                removals.add(copies.filter(|(_, parked)| parked.event.sequence == row.sequence));
+            }
+            match self.what {
+                CommandKind::List | CommandKind::Show => {}
+                CommandKind::Retry | CommandKind::Replay => {
+                    change.add(&row.key, vec![], KeyState::Retry);
+                }
+                CommandKind::Stop => change.add(&row.key, vec![], KeyState::Parked),
+                CommandKind::Skip => change.add(
+                    &row.key,
+                    vec![(row.sequence.clone(), row.first.clone())],
+                    KeyState::Retry,
+                ),
+                CommandKind::Drop => {
+                    self.drop_events(parking, row, &mut change, &mut removals)
+                        .await?;
+                }
+            }
+        }
+        if !change.steps.is_empty() {
+            parking.change(&change).await?;
+            removals.record(parking.parking).await;
+        }
+        if !plans.is_empty() {
+            Box::pin(skip::apply(self, plans, parking, related, now)).await?;
+        }
+        tracing::warn!(target: LOG_TARGET, who = self.who, what = ?self.what, keys = rows.len(), "an operator changed the parked events");
+        Ok(())
+    }
+
+    /// Adds the removal of a key's events to `change`, and applies the change whenever it is full. Events that arrive
+    /// in the meantime are delivered, not dropped.
+    async fn drop_events(
+        &self,
+        parking: &ParkedView<'_, impl Parking>,
+        row: &Row,
+        change: &mut Change,
+        removals: &mut Removals<'_>,
+    ) -> Result<(), ParkingError> {
+        let mut left = usize::try_from(row.events).unwrap_or(usize::MAX);
+        while left > 0 {
+            let page = parking
+                .located_events(&row.key, None, left.min(EVENTS_PAGE))
+                .await?;
+            left = if page.len() < EVENTS_PAGE {
+                0
+            } else {
+                left.saturating_sub(page.len())
+            };
+            let events = page
+                .iter()
+                .map(|(_, parked)| (parked.event.sequence.clone(), parked.event.id().to_owned()));
+            let state = if left == 0 {
+                KeyState::Retry
+            } else {
+                KeyState::Parked
+            };
+            change.add(&row.key, events.collect(), state);
+            removals.add(page);
+            if change.audit.removed.len() >= EVENTS_PAGE {
+                parking.change(change).await?;
+                removals.record(parking.parking).await;
+                *change = Change::new(self, change.audit.at);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns the scope of a command that may be limited to one destination.
+pub fn scope_of(destination: Option<&str>) -> ParkedScope<'_> {
+    destination.map_or(ParkedScope::Everything, ParkedScope::Destination)
+}
+
+impl Change {
+    /// Creates a command's change, without any steps.
+    pub(super) fn new(command: &Command, now: u64) -> Self {
+        let audit = Audit {
+            at: now,
+            who: command.who.clone(),
+            what: command.what,
+            keys: Vec::new(),
+            removed: Vec::new(),
+            rate: command.rate,
+            reason: command.reason.clone(),
+        };
+        Self {
+            audit,
+            steps: Vec::new(),
+        }
+    }
+}

@@ -1,0 +1,58 @@
+//! The filter with which an operator selects parked keys.
+
+use hookgate_config::units::flag;
+use serde::{Deserialize, Serialize};
+
+use crate::clock::wall_ms;
+use crate::event::Event;
+use crate::pattern::fits;
+
+/// Selects parked keys. A key must match all of the criteria that are set.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, clap::Args)]
+pub struct KeyFilter {
+    /// Select only this key, written as `parked list` prints it
+    #[arg(long)]
+    pub key: Option<String>,
+    /// Select only keys of this source; `*` matches any text
+    #[arg(long, value_name = "TENANT/SOURCE")]
+    pub source: Option<String>,
+    /// Select only keys whose first event has this type; `*` matches any text
+    #[arg(long = "type", value_name = "TYPE")]
+    pub kind: Option<String>,
+    /// Select only keys parked at or after this time: 2026-01-31T12:00+01:00, 2026-01-31, today, Unix time, or an age such as 7d
+    #[arg(long, value_name = "TIME", value_parser = parse_time)]
+    pub since: Option<u64>,
+    /// Select only keys parked before this time
+    #[arg(long, value_name = "TIME", value_parser = parse_time)]
+    pub until: Option<u64>,
+}
+
+/// Parses a timestamp, a date or an age into milliseconds since the Unix epoch. The default time zone is UTC.
+pub fn parse_time(text: &str) -> Result<u64, &'static str> {
+    flag::time(text, wall_ms()).map(|time| time.millis)
+}
+
+impl KeyFilter {
+    pub(super) fn has_source(&self, event: &Event) -> bool {
+        let (wanted, source) = (
+            self.source.as_deref(),
+            event.source().trim_start_matches('/'),
+        );
+        wanted.is_none_or(|wanted| fits(wanted.trim_start_matches('/'), source))
+    }
+
+    pub(super) fn has_kind(&self, event: &Event) -> bool {
+        self.kind
+            .as_deref()
+            .is_none_or(|wanted| fits(wanted, event.kind()))
+    }
+
+    pub(super) fn has_time(&self, at: u64) -> bool {
+        self.since.is_none_or(|since| at >= since) && self.until.is_none_or(|until| at < until)
+    }
+
+    /// Returns whether no criteria are set, so that all keys match.
+    pub fn is_all(&self) -> bool {
+        *self == Self::default()
+    }
+}

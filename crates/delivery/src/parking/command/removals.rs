@@ -1,0 +1,84 @@
+//! Records in the history that an operator has removed parked events, and deletes their large bodies and the progress of their
+//! items.
+
+use std::sync::Arc;
+
+use hookgate_interfaces::history::StepKind;
+
+use super::Command;
+use crate::event::Event;
+use crate::history::WorkerHistory;
+use crate::parking::items::forget_items;
+use crate::parking::kept::KeptBodies;
+use crate::parking::{ParkedEvent, Parking};
+
+/// The stores other than the parking store that a removal changes.
+#[derive(Default)]
+pub struct RelatedStores {
+    /// The history in which removals are recorded.
+    pub history: WorkerHistory,
+    /// Only a worker has them. Other processes leave the bodies to a worker's search for orphans.
+    pub kept: Option<Arc<KeptBodies>>,
+}
+
+/// Returns the history's description of a removal.
+pub(super) fn removal_reason(command: &Command) -> String {
+    let separator = if command.reason.is_empty() { "" } else { ": " };
+    format!("removed by {}{separator}{}", command.who, command.reason)
+}
+
+/// The events of a change that has yet to be applied, each with its destination.
+pub(super) struct Removals<'a> {
+    related: &'a RelatedStores,
+    reason: String,
+    events: Vec<(String, Event)>,
+    /// The destination and the idempotency key of each event that has failed, possibly within a batch.
+    failed: Vec<(String, String)>,
+}
+
+impl<'a> Removals<'a> {
+    pub fn new(command: &Command, related: &'a RelatedStores) -> Self {
+        Self {
+            related,
+            reason: removal_reason(command),
+            events: Vec::new(),
+            failed: Vec::new(),
+        }
+    }
+
+    pub fn add(&mut self, located: impl IntoIterator<Item = (Option<String>, ParkedEvent)>) {
+        for (
+            destination,
+            ParkedEvent {
+                mut event, failed, ..
+            },
+        ) in located
+        {
+            if let Some(failed) = failed {
+                self.failed.push((
+                    destination.clone().unwrap_or(failed.destination),
+                    event.known_by().to_owned(),
+                ));
+            }
+            event.body = String::new();
+            self.events.push((destination.unwrap_or_default(), event));
+        }
+    }
+
+    /// Records the events, after their change has been applied.
+    pub async fn record(&mut self, parking: &impl Parking) {
+        for (destination, event) in self.events.drain(..) {
+            self.related
+                .history
+                .step(&event, StepKind::Dropped, &destination, &self.reason);
+            if let Some(kept) = &self.related.kept {
+                let place = (!destination.is_empty()).then_some((&*destination, &*event.sequence));
+                kept.delete(&event, place).await;
+            }
+        }
+        self.related.history.flush().await;
+        for (destination, effect) in self.failed.drain(..) {
+            Box::pin(forget_items(parking, &destination, &effect)).await;
+        }
+    }
+}

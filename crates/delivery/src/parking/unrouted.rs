@@ -1,0 +1,96 @@
+//! The errors of events that are parked for lack of a route.
+//!
+//! The text lists the destinations that are owed the event, because every implementation of `Parking` preserves it.
+
+use super::backlog::record::WITHOUT_ROUTE;
+use super::{FailureRecord, ParkedEvent};
+use crate::item::STILL_OWED;
+
+/// The start of [`NO_ROUTE`] in every release.
+const NO_ROUTE_START: &str = "no route matches this event: ";
+
+/// The error of an event that no route matches.
+pub const NO_ROUTE: &str = "no route matches this event: add a route that delivers or drops such events, and then retry the key";
+
+/// Returns the start of the error of an event that is owed to a destination without a route.
+pub fn unrouted_message(destination: &str) -> String {
+    format!("{WITHOUT_ROUTE} `{destination}` any more")
+}
+
+/// Returns the error of an event that is owed to a destination without a route, and to `others`.
+pub fn unrouted_error(destination: &str, others: &[String]) -> String {
+    let mut error = unrouted_message(destination);
+    if !others.is_empty() {
+        error = format!(
+            "{error}, and this one also waits for `{}`",
+            others.join("`, `")
+        );
+    }
+    error
+        + ": the key continues when the routes return, or after `parked retry` with a route to a new destination or with \
+        `to = []`"
+}
+
+impl FailureRecord {
+    /// For an event that is parked for all destinations: returns whether routes have selected any for it.
+    #[doc(hidden)]
+    pub fn was_routed(&self) -> bool {
+        !self.destination.is_empty()
+    }
+
+    /// Returns whether the event was parked for lack of a route.
+    #[doc(hidden)]
+    pub fn has_no_route(&self) -> bool {
+        self.error.starts_with(NO_ROUTE_START)
+    }
+
+    /// Returns whether the event continues by itself when the routes of its destinations return.
+    #[doc(hidden)]
+    pub fn awaits_routes(&self) -> bool {
+        self.error.starts_with(WITHOUT_ROUTE)
+    }
+
+    /// Returns the destinations that the error lists as being owed the event.
+    #[doc(hidden)]
+    pub fn owed_destinations(&self) -> Vec<&str> {
+        let rest = [WITHOUT_ROUTE, STILL_OWED]
+            .iter()
+            .find_map(|start| self.error.strip_prefix(start));
+        let (list, _) = rest
+            .and_then(|rest| rest.split_once(": "))
+            .unwrap_or_default();
+        list.split('`').skip(1).step_by(2).collect()
+    }
+
+    /// Lists the destinations that are still owed the event after a retry has failed for another reason.
+    #[doc(hidden)]
+    pub fn keep_owed(&mut self, owed: &[&str]) {
+        if !owed.is_empty() && !self.awaits_routes() {
+            self.error = format!("{STILL_OWED} `{}`: {}", owed.join("`, `"), self.error);
+        }
+    }
+}
+
+impl ParkedEvent {
+    /// Returns whether a tenant with the destinations `own` may see and retry an event that is parked for all destinations.
+    /// The event must have never been routed, or its error must concern only those destinations.
+    pub(crate) fn concerns_only(&self, own: &[String]) -> bool {
+        let is_own = |name: &str| own.iter().any(|own| own == name);
+        self.failed.as_ref().is_some_and(|failed| {
+            if failed.was_routed() {
+                is_own(&failed.destination) && failed.owed_destinations().into_iter().all(is_own)
+            } else {
+                failed.has_no_route() && self.done.is_empty()
+            }
+        })
+    }
+
+    /// See [`FailureRecord::owed_destinations`].
+    #[doc(hidden)]
+    pub fn owed_destinations(&self) -> Vec<&str> {
+        self.failed
+            .as_ref()
+            .map(FailureRecord::owed_destinations)
+            .unwrap_or_default()
+    }
+}

@@ -1,0 +1,204 @@
+//! Reads and changes the parked keys of any store within a scope.
+
+use std::time::Duration;
+
+use super::change::Change;
+use super::{EVENTS_PAGE, KEYS_PAGE, Key, ParkedEvent, ParkedTotals, Parking, ParkingError};
+use crate::event::Event;
+use crate::parking::backlog::parked::{self, ParkedKeys, ParkedParts, ParkedScope};
+use crate::parking::backlog::store::BacklogHandle;
+
+/// The delay between pages of keys, which limits the load of a scan on the store.
+const PAGE_DELAY: Duration = Duration::from_millis(100);
+
+/// The parked keys of a store within a scope. A store without a backlog parks keys only for all destinations.
+pub struct ParkedView<'a, P> {
+    pub(crate) parking: &'a P,
+    backlog: Option<BacklogHandle>,
+    scope: ParkedScope<'a>,
+}
+
+impl<'a, P: Parking> ParkedView<'a, P> {
+    /// Creates a view of the parked events within `scope`.
+    pub fn new(parking: &'a P, scope: ParkedScope<'a>) -> Self {
+        Self {
+            parking,
+            backlog: parking.backlog(),
+            scope,
+        }
+    }
+
+    /// Returns the keys that are parked for all destinations.
+    pub fn for_all(parking: &'a P) -> Self {
+        Self::new(parking, ParkedScope::ForAll)
+    }
+
+    fn scoped(&self) -> Option<ParkedKeys<'_>> {
+        let (store, scope) = (&*self.backlog.as_ref()?.0, self.scope);
+        Some(ParkedKeys { store, scope })
+    }
+
+    /// Returns a key's state, or `None` if it is not parked within the scope.
+    pub async fn key(&self, group: &str) -> Result<Option<Key>, ParkingError> {
+        match self.scoped() {
+            Some(keys) => keys.key(group).await,
+            None => self.parking.key(group).await,
+        }
+    }
+
+    pub(crate) async fn parts(
+        &self,
+        after: Option<&str>,
+        limit: usize,
+    ) -> Result<Vec<(String, ParkedParts)>, ParkingError> {
+        if let Some(keys) = self.scoped() {
+            return keys.parts(after, limit).await;
+        }
+        let parts = |(group, key)| {
+            let (for_all, records) = (Some(key), Vec::new());
+            (group, ParkedParts { for_all, records })
+        };
+        Ok(self
+            .parking
+            .keys(after, limit)
+            .await?
+            .into_iter()
+            .map(parts)
+            .collect())
+    }
+
+    /// Returns up to `limit` events of a key that sort after `after`.
+    pub async fn events(
+        &self,
+        group: &str,
+        after: Option<&str>,
+        limit: usize,
+    ) -> Result<Vec<ParkedEvent>, ParkingError> {
+        match self.scoped() {
+            Some(keys) => keys.events(group, after, limit).await,
+            None => self.parking.events(group, after, limit).await,
+        }
+    }
+
+    /// Like [`Self::events`]. Each event comes with its destination, unless it is parked for all of them.
+    pub(crate) async fn located_events(
+        &self,
+        group: &str,
+        after: Option<&str>,
+        limit: usize,
+    ) -> Result<Vec<(Option<String>, ParkedEvent)>, ParkingError> {
+        match self.scoped() {
+            Some(keys) => keys.located_events(group, after, limit).await,
+            None => Ok(self
+                .parking
+                .events(group, after, limit)
+                .await?
+                .into_iter()
+                .map(|parked| (None, parked))
+                .collect()),
+        }
+    }
+
+    /// Applies an operator's change within the scope.
+    pub async fn change(&self, change: &Change) -> Result<(), ParkingError> {
+        match self.backlog.clone() {
+            Some(BacklogHandle(store)) => parked::change(store, self.scope, change).await,
+            None => self.parking.change(change).await,
+        }
+    }
+
+    /// Calls `see` for every key and returns the totals.
+    pub async fn survey<F: Future<Output = ()>>(
+        &self,
+        see: impl Fn(String, ParkedParts) -> F,
+    ) -> Result<ParkedTotals, ParkingError> {
+        let (mut totals, mut after) = (ParkedTotals::default(), None::<String>);
+        loop {
+            let page = self.parts(after.as_deref(), KEYS_PAGE).await?;
+            after = page.get(KEYS_PAGE - 1).map(|(group, _)| group.clone());
+            for (group, parts) in page {
+                totals = parts.combined().iter().fold(totals, ParkedTotals::with);
+                see(group, parts).await;
+            }
+            if after.is_none() {
+                return Ok(totals);
+            }
+            tokio::time::sleep(PAGE_DELAY).await;
+        }
+    }
+
+    /// Returns a key's first event, if there is one.
+    pub async fn first(&self, group: &str) -> Result<Option<ParkedEvent>, ParkingError> {
+        Ok(self.events(group, None, 1).await?.into_iter().next())
+    }
+
+    /// Returns the first event of a key after the sequence number `after` for which `is_wanted` returns true. The
+    /// predicate is called on the events in order.
+    pub async fn find(
+        &self,
+        group: &str,
+        mut after: Option<String>,
+        mut is_wanted: impl FnMut(&Event) -> bool,
+    ) -> Result<Option<ParkedEvent>, ParkingError> {
+        loop {
+            let page = self.events(group, after.as_deref(), EVENTS_PAGE).await?;
+            after = page
+                .get(EVENTS_PAGE - 1)
+                .map(|last| last.event.sequence.clone());
+            let found = page.into_iter().find(|parked| is_wanted(&parked.event));
+            if found.is_some() || after.is_none() {
+                return Ok(found);
+            }
+        }
+    }
+}
+
+/// Implements the methods of [`Parking`] that cover all parked events, for a store that implements `BacklogStore`.
+#[macro_export]
+macro_rules! parked_in_backlog {
+    () => {
+        async fn key(&self, group: &str) -> Result<Option<Key>, ParkingError> {
+            $crate::parking::backlog::parked::ParkedKeys::everything(self)
+                .key(group)
+                .await
+        }
+
+        async fn keys(
+            &self,
+            after: Option<&str>,
+            limit: usize,
+        ) -> Result<Vec<(String, Key)>, ParkingError> {
+            $crate::parking::backlog::parked::ParkedKeys::everything(self)
+                .keys(after, limit)
+                .await
+        }
+
+        async fn events(
+            &self,
+            group: &str,
+            after: Option<&str>,
+            limit: usize,
+        ) -> Result<Vec<ParkedEvent>, ParkingError> {
+            let keys = $crate::parking::backlog::parked::ParkedKeys::everything(self);
+            let mut events = keys.events(group, after, limit).await?;
+            events.truncate(limit);
+            Ok(events)
+        }
+
+        async fn change(&self, change: &Change) -> Result<(), ParkingError> {
+            let scope = $crate::parking::backlog::parked::ParkedScope::Everything;
+            $crate::parking::backlog::parked::change(
+                std::sync::Arc::new(self.clone()),
+                scope,
+                change,
+            )
+            .await
+        }
+
+        fn backlog(&self) -> Option<$crate::parking::BacklogHandle> {
+            Some($crate::parking::BacklogHandle(std::sync::Arc::new(
+                self.clone(),
+            )))
+        }
+    };
+}

@@ -1,0 +1,147 @@
+//! Sample events, commands and a parking store for the tests of the worker's crates.
+
+#![allow(
+    clippy::unwrap_used,
+    clippy::missing_panics_doc,
+    reason = "only tests use this module"
+)]
+
+pub mod memory;
+
+use std::time::Duration;
+
+use hookgate_message::{Message, attribute};
+use http::StatusCode;
+
+use crate::event::Event;
+use crate::outcome::{Counting, FailedAttempt, Failure, FailureCause};
+use crate::parking::command::{Command, CommandKind, KeyFilter, Report};
+use crate::parking::{FailureRecord, ParkedEvent, ParkedTotals, Parking};
+
+/// The time at which sample events are parked and commands run.
+pub const NOON: u64 = 1_700_000_000_000;
+
+impl Event {
+    /// Replaces `from` with `to` in all attribute values.
+    #[must_use]
+    pub fn with(mut self, from: &str, to: &str) -> Self {
+        for (_, value) in &mut self.message.attributes {
+            *value = value.replace(from, to);
+        }
+        self
+    }
+
+    /// Sets the time at which the gateway received a sample event.
+    #[must_use]
+    pub fn received(self, at: u64) -> Self {
+        self.with("\"received_at\":1", &format!("\"received_at\":{at}"))
+    }
+}
+
+/// Returns an event of the source `acme/orders`.
+pub fn sample(group: &str, id: &str, sequence: u64) -> Event {
+    let context = format!(
+        r#"{{"v":1,"encoding":"identity","received_at":1,"delivery":"01900000-0000-7000-8000-000000000001",
+        "plugin":{{"name":"hmac","version":"0.1.0"}},"generation":0,"effect":"effect of {id}"}}"#
+    );
+    let attributes = [
+        (attribute::SPECVERSION, "1.0"),
+        (attribute::ID, id),
+        (attribute::SOURCE, "/acme/orders"),
+        (attribute::TYPE, "hmac.paid"),
+        (attribute::TIME, "2023-11-14T22:13:20Z"),
+        (attribute::HOOKGATE, &context),
+    ];
+    let message = Message {
+        deduplication_id: format!("acme.orders.{id}"),
+        group_id: group.to_owned(),
+        attributes: attributes
+            .map(|(name, value)| (name.into(), value.to_owned()))
+            .into(),
+        body: bytes::Bytes::new(),
+    };
+    Event::new(message, format!("body of {id}"), &sequence.to_string(), 1)
+}
+
+impl FailedAttempt {
+    /// Creates the result of a 429 response with `Retry-After`.
+    pub fn rate_limited(delay: Duration) -> Self {
+        let failure = Failure::Unavailable {
+            reason: "429".into(),
+            after: Some(delay),
+        };
+        Self::http(
+            failure,
+            Counting::Never,
+            FailureCause::Status(StatusCode::TOO_MANY_REQUESTS),
+        )
+    }
+}
+
+/// Returns an event with the ordering key `a` and the given provider sequence number.
+pub fn numbered(id: &str, sequence: &str, in_queue: u64) -> Event {
+    let with = format!(r#""sequence":"{sequence}","generation""#);
+    let mut event = sample("a", id, in_queue).with("\"generation\"", &with);
+    let subject = ("ce-subject".into(), "a".into());
+    event.message.attributes.push(subject);
+    event
+}
+
+/// Returns the record of an event that the destination `orders` has rejected once.
+pub fn failed(event: Event) -> ParkedEvent {
+    ParkedEvent {
+        event,
+        parked_at: NOON,
+        failed: Some(FailureRecord {
+            error: "404 Not Found".into(),
+            destination: "orders".into(),
+            attempts: 1,
+            first_at: NOON,
+            last_at: NOON,
+        }),
+        done: vec![],
+        acknowledged: false,
+    }
+}
+
+/// Returns a command for one key, or for all keys.
+pub fn command(what: CommandKind, key: Option<&str>) -> Command {
+    Command {
+        what,
+        which: KeyFilter {
+            key: key.map(str::to_owned),
+            ..KeyFilter::default()
+        },
+        who: "ann".into(),
+        ..Command::default()
+    }
+}
+
+/// Runs a [`command`] that must succeed.
+pub async fn asked(parking: &impl Parking, what: CommandKind, key: Option<&str>) -> Report {
+    command(what, key).run(parking, NOON).await.unwrap()
+}
+
+/// Returns the ids of a key's first ten parked events.
+pub async fn ids(parking: &impl Parking, group: &str) -> Vec<String> {
+    let events = parking.events(group, None, 10).await.unwrap();
+    let ids = events.iter().map(|parked| parked.event.id().to_owned());
+    ids.collect()
+}
+
+/// Counts all parked keys and events.
+pub async fn amount(parking: &impl Parking) -> ParkedTotals {
+    let keys = parking.keys(None, usize::MAX).await.unwrap();
+    keys.iter()
+        .map(|(_, key)| key)
+        .fold(ParkedTotals::default(), ParkedTotals::with)
+}
+
+/// Parks a key with the given number of events, numbered from 0.
+pub async fn fill(parking: &impl Parking, group: &str, events: u64) {
+    let event = |n| sample(group, &format!("{group}{n}"), n);
+    parking.park(&failed(event(0)), NOON).await.unwrap();
+    for n in 1..events {
+        assert!(parking.follow(&event(n), NOON).await.unwrap());
+    }
+}

@@ -1,0 +1,251 @@
+//! The backlog of the parking store in memory. It checks after every write that records and totals agree with the entries.
+
+use std::collections::BTreeMap;
+
+use async_trait::async_trait;
+
+use super::{Contents, MemoryParking, StoreChange, StoreLink};
+use crate::parking::backlog::record::{BacklogId, KeyRecord, PlacedEntry};
+use crate::parking::backlog::settings::ENABLED_BY_DEFAULT;
+use crate::parking::backlog::store::{
+    BacklogStore, BacklogWrite, KeyChange, KeyLookup, StoreOverview, placed, result_per_write,
+};
+use crate::parking::command::Change;
+use crate::parking::{Key, ParkedEvent, ParkingError};
+
+impl Contents {
+    fn records_of(&self, key: &str) -> Vec<KeyRecord> {
+        let records = self.records.values();
+        records
+            .filter(|record| record.id.key == key)
+            .cloned()
+            .collect()
+    }
+
+    fn waiting<'a>(&'a self, destination: &'a str) -> impl Iterator<Item = &'a KeyRecord> {
+        let records = self.records.values();
+        records.filter(move |record| record.is_waiting() && record.id.destination == destination)
+    }
+
+    fn write(&mut self, write: BacklogWrite, link: &dyn StoreLink) -> bool {
+        if let Some(change) = &write.change {
+            let stored = self.records.get(&change.id);
+            if stored.map(|record| record.version) != change.expected_version() {
+                return false;
+            }
+            // The real stores find the rows of their indexes through `before`.
+            let is_exact = stored == change.before.as_ref();
+            self.apply(change, link);
+            if !is_exact || !self.is_consistent(&change.id) {
+                let problem = format!("{:?} disagrees with the store", change.after);
+                link.changed(StoreChange::Invalid(problem));
+            }
+        }
+        self.progress.extend(write.progress);
+        true
+    }
+
+    fn apply(&mut self, change: &KeyChange, link: &dyn StoreLink) {
+        let entries = self.entries.entry(change.id.clone()).or_default();
+        if let Some((position, bytes)) = &change.add {
+            let added = placed(&change.id.key, position, bytes);
+            link.changed(StoreChange::Stored(
+                added.entry.event.id(),
+                &change.id.destination,
+            ));
+            entries.insert(position.clone(), added);
+        }
+        for removed in change
+            .remove
+            .iter()
+            .filter_map(|(at, _)| entries.remove(at))
+        {
+            let event = removed.entry.event.id();
+            link.changed(StoreChange::Removed(event, &change.id.destination));
+        }
+        match &change.after {
+            Some(record) => self.records.insert(change.id.clone(), record.clone()),
+            None => self.records.remove(&change.id),
+        };
+        let mut differences = BTreeMap::new();
+        change.count(&mut differences);
+        for ((destination, tenant), difference) in differences {
+            let name = (destination.into(), tenant.into());
+            let total = self.totals.entry(name).or_default();
+            *total = total.wrapping_add_signed(difference);
+        }
+        self.totals.retain(|_, total| *total != 0);
+    }
+
+    fn is_consistent(&self, id: &BacklogId) -> bool {
+        let record = self.records.get(id);
+        let entries = &self.entries[id];
+        let waiting = self.records.values().filter(|record| record.is_waiting());
+        record.map_or(0, |record| record.events) == entries.len() as u64
+            && record.map(|record| &record.first) == entries.keys().next()
+            && record.map(|record| &record.last) >= entries.keys().next_back()
+            && waiting.map(|record| record.events).sum::<u64>() == self.totals.values().sum::<u64>()
+    }
+}
+
+#[async_trait]
+impl BacklogStore for MemoryParking {
+    fn is_shared(&self) -> bool {
+        !self.is_local
+    }
+
+    async fn lookup(&self, key: &str, effect: &str) -> Result<KeyLookup, ParkingError> {
+        self.call(|contents| KeyLookup {
+            may_be_parked: contents.parked.contains_key(key),
+            records: contents.records_of(key),
+            done: contents.done(effect),
+        })
+        .await
+    }
+
+    async fn records(&self, key: &str) -> Result<Vec<KeyRecord>, ParkingError> {
+        self.call(|contents| contents.records_of(key)).await
+    }
+
+    async fn entries(
+        &self,
+        id: &BacklogId,
+        from: &str,
+        limit: usize,
+    ) -> Result<Vec<PlacedEntry>, ParkingError> {
+        self.call(|contents| {
+            let entries = contents.entries.get(id).into_iter();
+            let page = entries.flat_map(|entries| entries.range(from.to_owned()..));
+            page.take(limit).map(|(_, entry)| entry.clone()).collect()
+        })
+        .await
+    }
+
+    async fn write(&self, writes: Vec<BacklogWrite>) -> Vec<Result<bool, ParkingError>> {
+        let count = writes.len();
+        let applied = self.call(|contents| {
+            let apply = |write| contents.write(write, &*self.link);
+            writes.into_iter().map(apply).collect()
+        });
+        result_per_write(applied.await, count)
+    }
+
+    async fn due(
+        &self,
+        destination: &str,
+        limit: usize,
+    ) -> Result<Vec<(u64, String)>, ParkingError> {
+        self.call(|contents| {
+            let waiting = contents.waiting(destination);
+            let mut due: Vec<_> = waiting
+                .map(|record| (record.due, record.id.key.clone()))
+                .collect();
+            due.sort();
+            due.truncate(limit);
+            due
+        })
+        .await
+    }
+
+    async fn oldest(&self, destination: &str) -> Result<Option<u64>, ParkingError> {
+        self.call(|contents| {
+            contents
+                .waiting(destination)
+                .map(|record| record.oldest)
+                .min()
+        })
+        .await
+    }
+
+    async fn parked(
+        &self,
+        after: &BacklogId,
+        limit: usize,
+    ) -> Result<Vec<KeyRecord>, ParkingError> {
+        self.call(|contents| {
+            let records = contents.records.values();
+            let parked = records.filter(|record| !record.is_waiting() && record.id > *after);
+            parked.take(limit).cloned().collect()
+        })
+        .await
+    }
+
+    async fn overview(&self) -> Result<StoreOverview, ParkingError> {
+        self.call(|contents| {
+            let mut settings = contents.settings.clone();
+            settings.insert(ENABLED_BY_DEFAULT.into(), "true".into());
+            StoreOverview {
+                settings: Some(settings),
+                totals: contents.totals.clone(),
+            }
+        })
+        .await
+    }
+
+    async fn put_setting(&self, name: &str, value: &str) -> Result<(), ParkingError> {
+        self.call(|contents| _ = contents.settings.insert(name.into(), value.into()))
+            .await
+    }
+
+    async fn remove_setting(&self, name: &str) -> Result<(), ParkingError> {
+        self.call(|contents| _ = contents.settings.remove(name))
+            .await
+    }
+
+    async fn key_for_all(&self, group: &str) -> Result<Option<Key>, ParkingError> {
+        self.call(|contents| Some(contents.parked.get(group)?.key.clone()))
+            .await
+    }
+
+    async fn keys_for_all(
+        &self,
+        after: Option<&str>,
+        limit: usize,
+    ) -> Result<Vec<(String, Key)>, ParkingError> {
+        self.call(|contents| {
+            let keys = contents.parked.iter();
+            keys.filter(|(group, _)| Some(group.as_str()) > after)
+                .take(limit)
+                .map(|(group, stored)| (group.clone(), stored.key.clone()))
+                .collect()
+        })
+        .await
+    }
+
+    async fn events_for_all(
+        &self,
+        group: &str,
+        after: Option<&str>,
+        limit: usize,
+    ) -> Result<Vec<ParkedEvent>, ParkingError> {
+        self.call(|contents| {
+            let key = contents.parked.get(group).into_iter();
+            key.flat_map(|stored| stored.events.values())
+                .filter(|parked| Some(&*parked.event.sequence) > after)
+                .take(limit)
+                .cloned()
+                .collect()
+        })
+        .await
+    }
+
+    async fn change_for_all(&self, change: &Change) -> Result<(), ParkingError> {
+        self.call(|contents| {
+            contents.audit.push(change.audit.clone());
+            for id in &change.audit.removed {
+                self.link.changed(StoreChange::Audited(id));
+            }
+            for step in &change.steps {
+                for sequence in &step.remove {
+                    contents.finish(&step.group, sequence, &*self.link);
+                }
+                if let Some(stored) = contents.parked.get_mut(&step.group) {
+                    stored.key.state = step.state;
+                    stored.key.rate = change.audit.rate;
+                    stored.key.shares_rate = change.shares_rate();
+                }
+            }
+        })
+        .await
+    }
+}

@@ -1,0 +1,129 @@
+//! A destination of any kind that a configuration can define.
+
+use std::time::Duration;
+
+use hookgate_delivery::destination::pace::Pace;
+use hookgate_delivery::destination::{Deliver, TemplatedHead};
+use hookgate_delivery::outcome::{FailedAttempt, Failure, ResponseCapture};
+use hookgate_delivery::processed::Processed;
+use hookgate_message::Received;
+
+use crate::{http, kafka, merge, postgres, sqs, unavailable};
+
+/// Any of the destinations that `worker.toml` can configure.
+#[non_exhaustive]
+pub enum ConfiguredDestination {
+    /// An HTTP endpoint.
+    Http(Box<http::Http>),
+    /// A PostgreSQL inbox table or function.
+    Postgres(Box<postgres::Postgres>),
+    /// A warehouse table.
+    Merge(Box<merge::Merge>),
+    /// An SQS queue.
+    Queue(Box<sqs::Queue>),
+    /// A Kafka topic.
+    #[doc(hidden)]
+    Kafka(Box<kafka::Kafka>),
+    /// A destination whose secrets cannot be used.
+    #[doc(hidden)]
+    Unavailable(Box<unavailable::Unavailable>),
+}
+
+impl ConfiguredDestination {
+    /// Checks access without delivering an event. Returns the kind's configuration key and the result, or `None` if
+    /// the kind has no such check.
+    #[doc(hidden)]
+    pub async fn check(&self) -> Option<(&'static str, Result<(), Failure>)> {
+        Some(match self {
+            Self::Queue(queue) => ("queue", queue.check().await),
+            Self::Kafka(kafka) => ("kafka", kafka.check().await),
+            Self::Merge(merge) => ("merge", merge.check().await),
+            Self::Postgres(postgres) => ("database", postgres.check().await),
+            Self::Http(_) | Self::Unavailable(_) => return None,
+        })
+    }
+}
+
+impl Deliver for ConfiguredDestination {
+    async fn deliver(&self, event: &Received<'_>) -> Result<(), Failure> {
+        self.try_deliver(event)
+            .await
+            .map_err(|failed| failed.failure)
+    }
+
+    async fn try_deliver(&self, event: &Received<'_>) -> Result<(), FailedAttempt> {
+        self.try_deliver_capturing(event, &mut ResponseCapture::default())
+            .await
+    }
+
+    async fn try_deliver_capturing(
+        &self,
+        event: &Received<'_>,
+        response: &mut ResponseCapture,
+    ) -> Result<(), FailedAttempt> {
+        self.try_deliver_templated(event, &TemplatedHead::default(), response)
+            .await
+    }
+
+    async fn try_deliver_templated(
+        &self,
+        event: &Received<'_>,
+        head: &TemplatedHead,
+        response: &mut ResponseCapture,
+    ) -> Result<(), FailedAttempt> {
+        match self {
+            Self::Http(http) => http.send(event, head, response).await.map(drop),
+            Self::Postgres(postgres) => {
+                Box::pin(postgres.try_deliver_capturing(event, response)).await
+            }
+            Self::Merge(merge) => Box::pin(merge.try_deliver(event)).await,
+            Self::Kafka(kafka) => kafka.try_deliver(event).await,
+            Self::Queue(queue) => Box::pin(queue.try_deliver(event)).await,
+            Self::Unavailable(unavailable) => unavailable.try_deliver(event).await,
+        }
+    }
+
+    fn reconnect(&self) {
+        match self {
+            Self::Http(http) => http.reconnect(),
+            Self::Merge(merge) => merge.reconnect(),
+            Self::Queue(queue) => queue.reconnect(),
+            // A failure has already closed their connections.
+            Self::Postgres(_) | Self::Kafka(_) | Self::Unavailable(_) => {}
+        }
+    }
+
+    fn max_age(&self) -> Option<Duration> {
+        match self {
+            Self::Http(http) => http.max_age(),
+            Self::Unavailable(unavailable) => unavailable.max_age(),
+            _ => None,
+        }
+    }
+
+    fn pace(&self) -> Option<&Pace> {
+        match self {
+            Self::Http(http) => http.pace(),
+            Self::Postgres(postgres) => postgres.pace(),
+            Self::Merge(merge) => merge.pace(),
+            Self::Queue(queue) => queue.pace(),
+            Self::Kafka(kafka) => kafka.pace(),
+            Self::Unavailable(_) => None,
+        }
+    }
+
+    fn processed(&self) -> Option<&Processed> {
+        match self {
+            Self::Postgres(postgres) => postgres.processed(),
+            _ => None,
+        }
+    }
+
+    fn guards_sequence(&self) -> bool {
+        match self {
+            Self::Postgres(postgres) => postgres.guards_sequence(),
+            Self::Unavailable(unavailable) => unavailable.guards_sequence(),
+            Self::Http(_) | Self::Merge(_) | Self::Queue(_) | Self::Kafka(_) => false,
+        }
+    }
+}

@@ -1,0 +1,115 @@
+//! Reads a destination's HTTP response. Its status decides the result, and its body is used only in the error message and
+//! the history.
+
+use std::time::{Duration, SystemTime};
+
+use bytes::Bytes;
+use hookgate_delivery::outcome::{FailedAttempt, Failure, FailureCause, ResponseCapture};
+use http::header::{DATE, HeaderName, LOCATION, RETRY_AFTER};
+use http::{HeaderMap, Response, StatusCode};
+use http_body_util::{BodyExt as _, LengthLimitError, Limited};
+use hyper::body::Incoming;
+use tokio::time::{Instant, timeout, timeout_at};
+
+use super::status::StatusRules;
+
+/// The maximum number of bytes of the body that are included in an error message.
+const KEPT: usize = 4 << 10;
+
+/// The maximum number of bytes of the body that are read. A connection can be reused only if the body was read
+/// completely.
+const READ: usize = 64 << 10;
+
+/// The timeout for reading the body after the headers have arrived.
+const BODY: Duration = Duration::from_millis(500);
+
+/// Converts a response to the result of the attempt. `redact` removes credentials from the error message.
+pub(super) async fn judge(
+    answer: Response<Incoming>,
+    rules: &StatusRules,
+    redact: impl Fn(String) -> String,
+    now: SystemTime,
+    capture: &mut ResponseCapture,
+) -> Result<StatusCode, FailedAttempt> {
+    let (head, body) = answer.into_parts();
+    let (status, said) = (head.status, read(body).await);
+    capture.status = Some(status);
+    if capture.wants_body && !said.is_empty() {
+        capture.body = redact(String::from_utf8_lossy(&said).into_owned());
+    }
+    if status.is_success() {
+        return Ok(status);
+    }
+    let shown = |said: &[u8]| printable(&redact(String::from_utf8_lossy(said).into_owned()));
+    let reason = if status.is_redirection() {
+        // Omit the query string, which may contain a token.
+        let to = text(&head.headers, LOCATION).and_then(|to| to.split('?').next());
+        let to = shown(to.unwrap_or("an unspecified location").as_bytes());
+        format!("{status} to {to}: redirects are not followed; configure the final URL")
+    } else {
+        match shown(&said) {
+            said if said.is_empty() => status.to_string(),
+            said => format!("{status}: {said}"),
+        }
+    };
+    Err(rules.classify(status, reason, retry_after(&head.headers, now)))
+}
+
+/// Reads the whole body of a refetched resource.
+pub(super) async fn read_whole(
+    response: Response<Incoming>,
+    limit: usize,
+    deadline: Instant,
+    rules: &StatusRules,
+) -> Result<Response<Bytes>, FailedAttempt> {
+    let (head, body) = response.into_parts();
+    match timeout_at(deadline, Limited::new(body, limit).collect()).await {
+        Ok(Ok(body)) => Ok(Response::from_parts(head, body.to_bytes())),
+        Ok(Err(error)) if error.is::<LengthLimitError>() => Err(Failure::Permanent(format!(
+            "the response exceeds the limit of {limit} bytes (`refetch.max_body`)"
+        ))
+        .into()),
+        Ok(Err(error)) => Err(rules.without_response(FailureCause::Closed, error.to_string())),
+        Err(_) => Err(rules.without_response(
+            FailureCause::Timeout,
+            "the response did not end within the timeout".into(),
+        )),
+    }
+}
+
+/// Reads a body until it ends or reaches the size or time limit.
+async fn read(mut body: Incoming) -> Vec<u8> {
+    let mut said = Vec::new();
+    let reading = async {
+        while said.len() < READ
+            && let Some(Ok(frame)) = body.frame().await
+        {
+            said.extend_from_slice(&frame.into_data().unwrap_or_default());
+        }
+    };
+    let _ = timeout(BODY, reading).await;
+    said
+}
+
+fn printable(text: &str) -> String {
+    text[..text.floor_char_boundary(KEPT)]
+        .trim()
+        .replace(char::is_control, " ")
+}
+
+fn text(headers: &HeaderMap, name: HeaderName) -> Option<&str> {
+    headers.get(name)?.to_str().ok()
+}
+
+/// Parses `Retry-After`, which is a number of seconds, possibly with a fraction, or a date. A date is compared with the
+/// response's `Date` header if there is one, and otherwise with `now`.
+fn retry_after(headers: &HeaderMap, now: SystemTime) -> Option<Duration> {
+    if let Ok(seconds) = text(headers, RETRY_AFTER)?.parse::<f64>() {
+        return (seconds.is_finite() && seconds >= 0.0)
+            .then(|| Duration::try_from_secs_f64(seconds).unwrap_or(Duration::MAX));
+    }
+    let date = |name| httpdate::parse_http_date(text(headers, name)?).ok();
+    date(RETRY_AFTER)?
+        .duration_since(date(DATE).unwrap_or(now))
+        .ok()
+}

@@ -1,0 +1,14 @@
+//! Delivers events to HTTP endpoints, PostgreSQL, warehouses, SQS, Kafka and Rust functions.
+
+pub mod address;
+mod configured;
+pub mod handler;
+pub mod http;
+pub mod kafka;
+pub mod merge;
+pub mod postgres;
+pub mod sqs;
+pub mod transaction;
+pub mod unavailable;
+
+pub use configured::ConfiguredDestination;

@@ -1,0 +1,394 @@
+//! Writes a batch to an object store as a JSON Lines file, which the warehouse merges later. It uses one S3 PUT
+//! request, which Google Cloud Storage also supports. Errors from the store count as an outage, never as the failure of
+//! an event.
+
+use std::fmt;
+use std::time::Duration;
+
+use aws_config::SdkConfig;
+use aws_config::retry::RetryConfig;
+use aws_sdk_sqs::config::{Credentials, ProvideCredentials as _};
+use bytes::Bytes;
+use data_encoding::{BASE64, HEXLOWER};
+use hookgate_aws::endpoint::{NoEndpoint, Service, bucket_url};
+use hookgate_aws::sigv4::{self, SigningScope};
+use hookgate_delivery::outcome::{Failure, chain};
+use hookgate_net::proxy::Proxy;
+use hookgate_worker_aws::client::{AccessKey, ClientSettings};
+use http::header::CONTENT_TYPE;
+use http::{HeaderValue, Request};
+use http_body_util::{BodyExt as _, Full, Limited};
+use md5::{Digest as _, Md5};
+use ring::digest::{SHA256, digest};
+use tokio::sync::{Mutex, OnceCell};
+
+use crate::http::lazy_client::LazyClient;
+use crate::http::now;
+use crate::http::transport::Transport;
+
+/// The timeout for connecting and for loading credentials.
+const CONNECT: Duration = Duration::from_secs(10);
+
+/// How long before their expiry credentials are renewed.
+const RENEWAL: Duration = Duration::from_mins(5);
+
+/// A bucket and an optional directory. The names contain only characters that need no escaping in a URL or in SQL.
+#[derive(Debug, Clone)]
+pub struct Location {
+    /// Whether the bucket is in Google Cloud Storage instead of S3.
+    pub is_google: bool,
+    /// `BUCKET/` or `BUCKET/DIRECTORY/`.
+    path: String,
+}
+
+impl Location {
+    /// Parses a bucket URL.
+    pub fn read(written: &str) -> Result<Self, &'static str> {
+        let wrong = "the value is not a valid bucket URL\n\
+            hint: write s3://BUCKET/DIRECTORY or gs://BUCKET/DIRECTORY, using only letters, digits, `-`, `_` and \
+            `.`";
+        let (scheme, path) = written
+            .trim()
+            .trim_end_matches('/')
+            .split_once("://")
+            .ok_or(wrong)?;
+        let is_plain = |part: &str| {
+            !matches!(part, "" | "." | "..")
+                && part
+                    .chars()
+                    .all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c))
+        };
+        match &*scheme.to_ascii_lowercase() {
+            scheme @ ("s3" | "gs") if path.split('/').all(is_plain) => Ok(Self {
+                is_google: scheme == "gs",
+                path: format!("{path}/"),
+            }),
+            _ => Err(wrong),
+        }
+    }
+}
+
+impl fmt::Display for Location {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "{}://{}",
+            if self.is_google { "gs" } else { "s3" },
+            self.path
+        )
+    }
+}
+
+/// The location and credentials of the object store.
+pub struct StageSettings {
+    /// The bucket and the prefix.
+    pub location: Location,
+    /// The bucket's region.
+    pub region: Option<String>,
+    /// The URL of a service that is compatible with S3.
+    pub endpoint: Option<String>,
+    /// The access key. `None` uses the default AWS credential chain.
+    pub key: Option<AccessKey>,
+    /// The proxy through which files are uploaded.
+    pub proxy: Option<Proxy>,
+}
+
+/// A client that writes staged files to one directory of an object store.
+pub struct Stage {
+    settings: StageSettings,
+    environment: OnceCell<SdkConfig>,
+    credentials: Mutex<Option<Credentials>>,
+    pub(crate) client: LazyClient,
+}
+
+impl Stage {
+    /// Creates a stage without connecting to its bucket.
+    pub fn new(mut settings: StageSettings) -> Self {
+        if settings.location.is_google {
+            settings.region.get_or_insert("auto".into());
+            settings
+                .endpoint
+                .get_or_insert("https://storage.googleapis.com".into());
+        }
+        let transport = Transport {
+            proxy: settings.proxy.clone(),
+            ..Transport::default()
+        };
+        Self {
+            settings,
+            environment: OnceCell::new(),
+            credentials: Mutex::default(),
+            // Allow private addresses, because the store may be reached through a private network endpoint.
+            client: transport.client(CONNECT, true),
+        }
+    }
+
+    /// Returns the URL of the stage's directory, with a trailing slash.
+    fn directory_url(&self, environment: &SdkConfig, region: &str) -> Result<String, NoEndpoint> {
+        let path = &self.settings.location.path;
+        let written = self.settings.endpoint.clone();
+        // `AWS_ENDPOINT_URL` is ignored, because it may name an emulator for the queue while the bucket is in AWS.
+        let own = Service::S3.custom_url(environment);
+        let shared = environment
+            .endpoint_url()
+            .map(|url| url.trim_end_matches('/'));
+        if let Some(endpoint) = written.or(own.filter(|url| Some(url.as_str()) != shared)) {
+            return Ok(format!("{}/{path}", endpoint.trim_end_matches('/')));
+        }
+        let host = Service::S3.host(environment, region)?;
+        Ok(match path.split_once('/') {
+            // FIPS endpoints need the bucket in the host name. Otherwise it is in the path, because existing firewall
+            // rules may allow only the region's host.
+            Some((bucket, directory)) if environment.use_fips() == Some(true) => {
+                format!("{}/{directory}", bucket_url(&host, bucket))
+            }
+            _ => format!("https://{host}/{path}"),
+        })
+    }
+
+    /// Returns the directory's URL, the region and the credentials. Renews the credentials if they expire soon.
+    async fn access(&self) -> Result<(String, &str, Credentials), Failure> {
+        let calls = ClientSettings {
+            region: self.settings.region.as_deref(),
+            endpoint: None,
+            key: self.settings.key.clone(),
+            timeout: CONNECT,
+            retry: RetryConfig::disabled(),
+        };
+        let environment = self
+            .environment
+            .get_or_init(|| Box::pin(calls.config_through(self.settings.proxy.clone())))
+            .await;
+        let region = environment.region().ok_or_else(|| {
+            Failure::unavailable("the bucket's region is not known\nhint: set `merge.region`")
+        })?;
+        let region: &str = region.as_ref();
+        let directory = self
+            .directory_url(environment, region)
+            .map_err(|error| Failure::unavailable(error.to_string()))?;
+        let mut known = self.credentials.lock().await;
+        let lasting = known
+            .take()
+            .filter(|known| known.expiry().is_none_or(|end| end > now() + RENEWAL));
+        let missing = |cause: String| {
+            let hint = "set `merge.access_key` and `merge.secret`, or give the worker a role";
+            Failure::unavailable(format!(
+                "there are no credentials for the bucket: {cause}\nhint: {hint}"
+            ))
+        };
+        let credentials = match (lasting, environment.credentials_provider()) {
+            (Some(lasting), _) => lasting,
+            (None, Some(provider)) => provider
+                .provide_credentials()
+                .await
+                .map_err(|error| missing(chain(&error)))?,
+            (None, None) => return Err(missing("none were found".into())),
+        };
+        Ok((directory, region, known.insert(credentials).clone()))
+    }
+
+    /// Checks that a region, an endpoint and credentials are available. Does not contact the bucket, because the worker may have
+    /// only write permission.
+    pub(super) async fn check(&self) -> Result<(), Failure> {
+        self.access().await.map(drop)
+    }
+
+    pub(super) async fn write(&self, lines: &[String]) -> Result<(), Failure> {
+        let (directory, region, credentials) = self.access().await?;
+        let location = &self.settings.location;
+        let refused =
+            |cause: String| Failure::unavailable(format!("cannot write to {location}: {cause}"));
+        let request = Self::request(&directory, lines.concat().into(), region, credentials)
+            .map_err(|error| refused(chain(&*error)))?;
+        let answer = self
+            .client
+            .request(request)
+            .await
+            .map_err(|error| refused(chain(&error)))?;
+        let status = answer.status();
+        let said = Limited::new(answer.into_body(), 64 << 10).collect().await;
+        if status.is_success() {
+            return Ok(());
+        }
+        // Report only the error code. The rest of the response may echo the request, including its session token.
+        let said = said
+            .map(http_body_util::Collected::to_bytes)
+            .unwrap_or_default();
+        let said = String::from_utf8_lossy(&said);
+        let code = said.split_once("<Code>").map_or("", |(_, rest)| rest);
+        let code: String = code
+            .chars()
+            .take_while(char::is_ascii_alphanumeric)
+            .take(64)
+            .collect();
+        let hint = "check the bucket's name, `merge.region` and the credentials, and that the credentials allow \
+            writing objects there";
+        Err(refused(format!("{status} {code}\nhint: {hint}")))
+    }
+
+    /// Builds the signed PUT request. The file name contains the time and a hash of the content, so that no other file
+    /// is overwritten.
+    fn request(
+        directory: &str,
+        body: Bytes,
+        region: &str,
+        credentials: Credentials,
+    ) -> Result<Request<Full<Bytes>>, Box<dyn std::error::Error>> {
+        let (now, hash) = (now(), HEXLOWER.encode(digest(&SHA256, &body).as_ref()));
+        let time = humantime::format_rfc3339_seconds(now)
+            .to_string()
+            .replace('T', "/")
+            .replace([':', 'Z'], "");
+        let url = format!("{directory}{time}-{}.ndjson", &hash[..32]);
+        // A bucket with Object Lock requires a checksum. Some compatible stores reject the newer `x-amz-checksum-*`
+        // headers, so this request uses `Content-MD5`.
+        let checksum = BASE64.encode(&Md5::digest(&body));
+
+        let mut request = Request::put(url)
+            .header("content-md5", checksum)
+            .body(body)?;
+        let scope = SigningScope {
+            time: now,
+            region,
+            service: "s3",
+        };
+        sigv4::sign(&mut request, credentials, scope, sigv4::s3_settings())?;
+        let ndjson = HeaderValue::from_static("application/x-ndjson");
+        request.headers_mut().insert(CONTENT_TYPE, ndjson);
+        Ok(request.map(Full::new))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::convert::Infallible;
+    use std::sync::Arc;
+    use std::sync::atomic::{AtomicUsize, Ordering};
+
+    use hookgate_delivery::destination::Deliver as _;
+    use hookgate_delivery::event::Event;
+    use hookgate_delivery::testing::sample;
+    use hyper::body::Incoming;
+    use hyper::server::conn::http1;
+    use hyper::service::service_fn;
+    use hyper_util::rt::TokioIo;
+    use tokio::net::TcpListener;
+
+    use super::super::{Dialect, Merge, MergeSettings, MergeTarget, Statements};
+    use super::*;
+
+    fn stage(location: &str, endpoint: Option<&str>) -> Stage {
+        Stage::new(StageSettings {
+            location: Location::read(location).unwrap(),
+            region: None,
+            endpoint: endpoint.map(str::to_owned),
+            key: None,
+            proxy: None,
+        })
+    }
+
+    /// Returns a destination whose object store accepts every upload, and the number of connections to that store.
+    async fn destination() -> (Merge, Arc<AtomicUsize>) {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let endpoint = format!("http://{}", listener.local_addr().unwrap());
+        let connections = Arc::new(AtomicUsize::new(0));
+        let counter = Arc::clone(&connections);
+        tokio::spawn(async move {
+            while let Ok((stream, _)) = listener.accept().await {
+                counter.fetch_add(1, Ordering::SeqCst);
+                let service = service_fn(|request: Request<Incoming>| async move {
+                    request.into_body().collect().await.unwrap();
+                    Ok::<_, Infallible>(http::Response::new(Full::<Bytes>::default()))
+                });
+                tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(stream), service));
+            }
+        });
+        let stage = stage("s3://lake", Some(&endpoint));
+        let environment = SdkConfig::builder().region(aws_config::Region::new("eu-west-1"));
+        stage.environment.set(environment.build()).unwrap();
+        *stage.credentials.lock().await =
+            Some(Credentials::new("id", "secret", None, None, "test"));
+        let statements =
+            Statements::new(Dialect::Snowflake(&stage.settings.location), "raw.events");
+        let merge = Merge::new(MergeSettings {
+            target: MergeTarget::Stage(Box::new(stage)),
+            statements,
+            max_events: 1,
+            linger: Duration::ZERO,
+            timeout: Duration::from_mins(1),
+            interval: Duration::ZERO,
+        });
+        (merge, connections)
+    }
+
+    #[tokio::test]
+    async fn a_busy_connection_is_replaced_at_its_maximum_age_and_for_a_probe() {
+        let (merge, connections) = destination().await;
+        let message = sample("a", "e1", 1).whole();
+        let event = Event::read(&message).unwrap();
+        // Each pause is shorter than the idle timeout, so only the connection's age can end it.
+        for (seconds, expected) in [(0, 1), (21, 1), (21, 1), (21, 2), (1, 2)] {
+            tokio::time::pause();
+            tokio::time::sleep(Duration::from_secs(seconds)).await;
+            tokio::time::resume();
+            merge.deliver(&event).await.unwrap();
+            assert_eq!(connections.load(Ordering::SeqCst), expected);
+        }
+        merge.reconnect();
+        merge.deliver(&event).await.unwrap();
+        assert_eq!(connections.load(Ordering::SeqCst), 3);
+    }
+
+    #[tokio::test]
+    async fn the_endpoint_follows_the_partition_and_the_fips_and_dual_stack_settings() {
+        let stage = stage("s3://lake/in", None);
+        let url = |region: &str, is_fips: bool, is_dual_stack: bool| {
+            let environment = SdkConfig::builder()
+                .use_fips(is_fips)
+                .use_dual_stack(is_dual_stack)
+                .build();
+            stage.directory_url(&environment, region)
+        };
+        assert_eq!(
+            url("eu-west-1", false, false).unwrap(),
+            "https://s3.eu-west-1.amazonaws.com/lake/in/"
+        );
+        assert_eq!(
+            url("cn-north-1", false, true).unwrap(),
+            "https://s3.dualstack.cn-north-1.amazonaws.com.cn/lake/in/"
+        );
+        assert_eq!(
+            url("us-gov-west-1", true, false).unwrap(),
+            "https://lake.s3-fips.us-gov-west-1.amazonaws.com/in/"
+        );
+        assert!(url("cn-north-1", true, false).is_err());
+    }
+
+    #[tokio::test]
+    async fn an_endpoint_for_all_services_does_not_redirect_the_stage() {
+        let environment = SdkConfig::builder().endpoint_url("http://a:1/").build();
+        for (location, endpoint, expected) in [
+            (
+                "s3://lake",
+                None,
+                "https://s3.eu-west-1.amazonaws.com/lake/",
+            ),
+            ("s3://lake", Some("http://b:1/"), "http://b:1/lake/"),
+            ("gs://lake", None, "https://storage.googleapis.com/lake/"),
+        ] {
+            let url = stage(location, endpoint).directory_url(&environment, "eu-west-1");
+            assert_eq!(url.unwrap(), expected);
+        }
+    }
+
+    #[test]
+    fn an_upload_has_the_signed_checksum_that_object_lock_requires() {
+        let credentials = Credentials::new("id", "secret", None, None, "test");
+        let body = Bytes::from_static(b"abc");
+        let request = Stage::request("http://a:1/lake/", body, "eu-west-1", credentials).unwrap();
+        let headers = request.headers();
+        assert_eq!(headers["content-md5"], "kAFQmDzST7DWlj99KOF/cg==");
+        let authorization = headers["authorization"].to_str().unwrap();
+        assert!(authorization.contains("SignedHeaders=content-md5;"));
+    }
+}

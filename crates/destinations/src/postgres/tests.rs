@@ -1,0 +1,324 @@
+use futures_util::future::join_all;
+use hookgate_backends::postgres::{Postgres as Server, Sql};
+use hookgate_delivery::backoff::Backoff;
+use hookgate_delivery::breaker;
+use hookgate_delivery::breaker::Breaker;
+use hookgate_delivery::destination::Destination;
+use hookgate_delivery::event::Event;
+use hookgate_delivery::retries::{NextStep, Retries};
+use hookgate_delivery::testing::sample;
+use hookgate_postgres::function_name;
+use hookgate_postgres::testing::{migrated, migrated_at, until};
+
+use super::*;
+
+const ROWS: &str = "SELECT (SELECT count(*) FROM hookgate.processed_events), count(*) FROM hookgate.webhook_events";
+
+/// Returns the settings of a destination that inserts into the inbox table.
+fn inbox(database: DatabaseSettings) -> PostgresSettings {
+    PostgresSettings {
+        name: "shop".into(),
+        database,
+        function: None,
+        inbox: true,
+        first_sequence: None,
+        timeout: Duration::from_secs(30),
+        max_concurrent: 32,
+        max_per_second: 0,
+    }
+}
+
+/// Creates a function whose body is `statements`, and returns the settings of an inbox destination that also calls it.
+async fn calling(sql: &Sql, database: DatabaseSettings, statements: &str) -> PostgresSettings {
+    sql.ask(&format!(
+        "CREATE OR REPLACE FUNCTION effect(event hookgate.webhook_events) RETURNS void LANGUAGE plpgsql
+         AS $$ BEGIN {statements}; END $$"
+    ))
+    .await;
+    PostgresSettings {
+        function: function_name("effect").ok(),
+        ..inbox(database)
+    }
+}
+
+async fn deliver(to: &Postgres, event: Event) -> Result<(), Failure> {
+    to.deliver(&Event::read(&event.whole()).unwrap()).await
+}
+
+#[tokio::test]
+async fn the_inbox_has_an_event_as_it_came_and_once_for_each_destination() {
+    let (sql, database) = migrated().await;
+    let odd = r#""id":"a\u0000b\\u0000'","generation""#;
+    let mut event = sample("ann", "e1", 1)
+        .with("identity", "base64")
+        .with("\"generation\"", odd);
+    event.body = "AP8n".into();
+    for name in ["shop", "shop", "audit"] {
+        let name = name.into();
+        let to = Postgres::new(PostgresSettings {
+            name,
+            ..inbox(database.clone())
+        });
+        deliver(&to, event.clone()).await.unwrap();
+    }
+    let rows = "SELECT position, destination, effect, key, tenant, source, id, type, extract(epoch FROM time)::int,
+        subject IS NULL, context->>'id', body FROM hookgate.webhook_events ORDER BY 1";
+    let rest =
+        "effect of e1|ann|acme|orders|e1|hmac.paid|1700000000|t|a\u{fffd}b\\u0000'|\\x00ff27";
+    assert_eq!(
+        sql.ask(rows).await,
+        format!("1|shop|{rest}\n2|audit|{rest}")
+    );
+}
+
+#[tokio::test]
+async fn one_event_in_many_attempts_at_once_has_one_effect_and_no_error_within_the_pool() {
+    let (sql, mut database) = migrated().await;
+    database.max_connections = 3;
+    sql.ask("CREATE TABLE wallet AS SELECT 0 balance").await;
+    let slow = "PERFORM pg_sleep(0.2); UPDATE wallet SET balance = balance + 100";
+    let to = Postgres::new(calling(&sql, database, slow).await);
+    let ended = join_all((0..20).map(|_| deliver(&to, sample("a", "e1", 1)))).await;
+    assert_eq!(ended, vec![Ok(()); 20]);
+    let seen = "SELECT balance, repeats, (
+            SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND application_name = 'hookgate-worker'
+        ) FROM wallet, hookgate.processed_events";
+    until(&sql, seen, "100|19|3").await;
+}
+
+#[tokio::test]
+async fn each_error_is_of_its_kind_and_leaves_nothing() {
+    let (sql, database) = migrated().await;
+    sql.ask("CREATE TABLE late (n int UNIQUE DEFERRABLE INITIALLY DEFERRED)")
+        .await;
+    for (statements, kind, code) in [
+        ("RAISE 'no'", "Permanent", "P0001"),
+        (
+            "PERFORM convert_from(event.body, 'UTF8')::jsonb",
+            "Permanent",
+            "22P02",
+        ),
+        ("INSERT INTO late VALUES (1), (1)", "Permanent", "23505"),
+        ("RAISE SQLSTATE '25P04'", "Transient", "25P04"),
+        ("RAISE statement_completion_unknown", "Transient", "40003"),
+        ("EXECUTE 'EXECUTE lost'", "Unavailable", "26000"),
+        ("RAISE deadlock_detected", "Conflict", "40P01"),
+        ("RAISE lock_not_available", "Conflict", "55P03"),
+        (
+            "PERFORM pg_cancel_backend(pg_backend_pid()), pg_sleep(9)",
+            "Transient",
+            "57014",
+        ),
+        ("DELETE FROM not_deployed_yet", "Unavailable", "42P01"),
+        (
+            "PERFORM pg_terminate_backend(pg_backend_pid()), pg_sleep(9)",
+            "Unavailable",
+            "57P01",
+        ),
+    ] {
+        let to = Postgres::new(calling(&sql, database.clone(), statements).await);
+        let said = format!(
+            "{:?}",
+            deliver(&to, sample("a", "e1", 1)).await.unwrap_err()
+        );
+        assert!(
+            said.starts_with(kind) && said.contains(code),
+            "{statements}: {said}"
+        );
+        assert_eq!(sql.ask(ROWS).await, "0|0", "{statements}");
+    }
+}
+
+#[tokio::test]
+async fn a_statement_that_runs_out_of_time_is_cancelled_and_through_a_pooler_by_its_roles_limit() {
+    let (sql, direct) = migrated().await;
+    let pooler = Server::shared().pooler().unwrap();
+    let pooled = DatabaseSettings::from_url(&pooler.url(&sql.name)).unwrap();
+    for (database, limit) in [(direct, "0"), (pooled, "3s")] {
+        sql.ask(&format!(
+            "ALTER ROLE postgres IN DATABASE {} SET statement_timeout = '{limit}'",
+            sql.name
+        ))
+        .await;
+        let to = Postgres::new(PostgresSettings {
+            timeout: Duration::from_secs(1),
+            ..calling(&sql, database, "PERFORM pg_sleep(600)").await
+        });
+        let late = Failure::transient("the transaction did not finish within 1s");
+        assert_eq!(deliver(&to, sample("a", "e1", 1)).await, Err(late));
+        let asleep = "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'PgSleep'";
+        until(&sql, asleep, "0").await;
+        assert_eq!(sql.ask(ROWS).await, "0|0");
+    }
+}
+
+#[tokio::test]
+async fn an_event_is_not_done_before_its_commit_is_as_durable_as_the_server_can_make_it() {
+    let server = Server::start(
+        "synchronous_commit = off\nsynchronous_standby_names = '*'",
+        &[],
+    )
+    .unwrap();
+    let (sql, database) = migrated_at(&server).await;
+    let hasty = Postgres::new(PostgresSettings {
+        timeout: Duration::from_secs(1),
+        ..inbox(database.clone())
+    });
+    assert!(deliver(&hasty, sample("a", "e1", 1)).await.is_err());
+    // The wait for the standby was cancelled, so the row is committed only on the primary.
+    until(&sql, ROWS, "1|1").await;
+    assert!(deliver(&hasty, sample("a", "e1", 1)).await.is_err());
+    let _standby = server.standby().unwrap();
+    deliver(&Postgres::new(inbox(database)), sample("a", "e1", 1))
+        .await
+        .unwrap();
+    assert_eq!(sql.ask(ROWS).await, "1|1");
+}
+
+#[tokio::test]
+async fn the_documented_query_gives_out_each_keys_events_one_after_another() {
+    let page = include_str!("../../../../docs/guides/postgres.md");
+    let take = page
+        .split("```")
+        .find_map(|block| block.strip_prefix("sql\nDELETE"));
+    let take = format!("BEGIN; DELETE{}", take.unwrap().replace('*', "id"));
+    let (one, database) = migrated().await;
+    let to = Postgres::new(inbox(database));
+    for id in ["a1", "a2", "b1"] {
+        deliver(&to, sample(&id[..1], id, 1)).await.unwrap();
+    }
+    let other = Server::shared().connect(&one.name).await.unwrap();
+    assert_eq!(one.ask(&take).await, "a1");
+    assert_eq!(other.ask(&format!("{take} COMMIT")).await, "b1");
+    assert_eq!(other.ask(&format!("{take} COMMIT")).await, "");
+    one.ask("ROLLBACK").await;
+    for id in ["a1", "a2", ""] {
+        assert_eq!(other.ask(&format!("{take} COMMIT")).await, id);
+    }
+}
+
+/// During a failover, late successes of other events can keep the circuit closed while one event cannot connect.
+#[tokio::test]
+async fn a_failure_to_connect_uses_up_no_attempts_while_the_circuit_is_closed() {
+    let closed = tokio::net::TcpSocket::new_v4().unwrap();
+    closed.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let url = format!("postgres://{}/shop", closed.local_addr().unwrap());
+    let destination = Destination {
+        call: Postgres::new(inbox(DatabaseSettings::from_url(&url).unwrap())),
+        breaker: Breaker::new(breaker::Limits::default()),
+    };
+    let (message, backoff) = (sample("ann", "e1", 1).whole(), Backoff::default());
+    let (event, mut retries) = (
+        Event::read(&message).unwrap(),
+        Retries::new(&destination.breaker, false),
+    );
+    for _ in 0..=backoff.attempts {
+        let failed = destination.call.try_deliver(&event).await.unwrap_err();
+        let next = retries.record(&failed, &destination, &backoff);
+        assert!(matches!(next, NextStep::Retry(_)), "{next:?}");
+    }
+}
+
+const TRANSACTIONS: &str =
+    "SELECT count(*), count(DISTINCT xmin::text) FROM hookgate.webhook_events";
+
+/// Delivers the events concurrently, and returns for each whether it was a repeat.
+async fn deliver_all(to: &Postgres, events: &[Event]) -> Vec<Result<bool, Failure>> {
+    let one = async |event: &Event| {
+        let (message, mut response) = (event.whole(), ResponseCapture::default());
+        let event = Event::read(&message).unwrap();
+        let result = to.try_deliver_capturing(&event, &mut response).await;
+        result
+            .map(|()| response.is_repeat)
+            .map_err(|failed| failed.failure)
+    };
+    join_all(events.iter().map(one)).await
+}
+
+fn events(ids: &str) -> Vec<Event> {
+    ids.split(' ').map(|id| sample(id, id, 1)).collect()
+}
+
+#[tokio::test]
+async fn concurrent_events_share_a_transaction_and_get_the_same_rows_as_alone() {
+    let (sql, database) = migrated().await;
+    let (to, mut events) = (Postgres::new(inbox(database)), events("a b NULL b"));
+    events[2].message.group_id = "{'\",\\}".into();
+    for name in ["ce-subject", "content-type", "traceparent"] {
+        events[2]
+            .message
+            .attributes
+            .push((name.into(), name.into()));
+    }
+    deliver(&to, events[0].clone()).await.unwrap();
+    assert_eq!(
+        deliver_all(&to, &events).await,
+        [true, false, false, true].map(Ok)
+    );
+    assert_eq!(sql.ask(TRANSACTIONS).await, "3|2");
+
+    let rows = "SELECT to_jsonb(e) - 'position' FROM hookgate.webhook_events e ORDER BY position";
+    let batched = sql.ask(rows).await;
+    sql.ask("TRUNCATE hookgate.processed_events, hookgate.webhook_events")
+        .await;
+    for event in events {
+        deliver(&to, event).await.unwrap();
+    }
+    assert_eq!(sql.ask(rows).await, batched);
+}
+
+#[tokio::test]
+async fn a_rejected_event_fails_no_other_event_of_its_batch() {
+    let (sql, database) = migrated().await;
+    sql.ask("ALTER TABLE hookgate.webhook_events ADD CHECK (id <> 'b')")
+        .await;
+    let results = deliver_all(&Postgres::new(inbox(database)), &events("a b c")).await;
+    assert!(
+        matches!(
+            results[..],
+            [Ok(false), Err(Failure::Permanent(_)), Ok(false)]
+        ),
+        "{results:?}"
+    );
+    assert_eq!(sql.ask(ROWS).await, "2|2");
+}
+
+#[tokio::test]
+async fn a_function_or_a_trigger_has_a_transaction_for_each_event() {
+    let (sql, database) = migrated().await;
+    let to = Postgres::new(calling(&sql, database.clone(), "NULL").await);
+    assert_eq!(
+        deliver_all(&to, &events("a b")).await,
+        [Ok(false), Ok(false)]
+    );
+    sql.ask(
+        "CREATE FUNCTION wake() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RETURN NULL; END $$;
+         CREATE TRIGGER wake AFTER INSERT ON hookgate.webhook_events EXECUTE FUNCTION wake()",
+    )
+    .await;
+    let to = Postgres::new(inbox(database));
+    assert_eq!(
+        deliver_all(&to, &events("c d")).await,
+        [Ok(false), Ok(false)]
+    );
+    assert_eq!(sql.ask(TRANSACTIONS).await, "4|4");
+}
+
+#[tokio::test]
+async fn no_event_of_a_batch_is_done_before_the_commit_is_durable() {
+    let server = Server::start(
+        "synchronous_commit = off\nsynchronous_standby_names = '*'",
+        &[],
+    )
+    .unwrap();
+    let (sql, database) = migrated_at(&server).await;
+    let to = Postgres::new(PostgresSettings {
+        timeout: Duration::from_secs(1),
+        ..inbox(database)
+    });
+    let late = Err(Failure::transient(
+        "the transaction did not finish within 1s",
+    ));
+    assert_eq!(deliver_all(&to, &events("a b")).await, [late.clone(), late]);
+    until(&sql, TRANSACTIONS, "2|1").await;
+}

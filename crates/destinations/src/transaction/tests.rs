@@ -1,0 +1,167 @@
+use hookgate_delivery::breaker::{Breaker, Limits};
+use hookgate_delivery::destination::Destination;
+use hookgate_delivery::event::Event;
+use hookgate_delivery::testing::sample;
+use hookgate_postgres::testing::{migrated, until};
+
+use super::*;
+
+const STATE: &str = "SELECT balance, (SELECT count(*) FROM hookgate.processed_events) FROM wallet";
+
+/// Credits 100, then succeeds or fails in the way that the event's id selects.
+async fn credit(event: Webhook, transaction: &Transaction<'_>) -> Result<(), Failure> {
+    let credit = "UPDATE wallet SET balance = balance + $1";
+    transaction.execute(credit, &[&100]).await?;
+    match &*event.id {
+        "refuses" => return Err(Failure::Permanent("no".into())),
+        "defers" => return Err(Failure::transient("later")),
+        "panics" => panic!("no"),
+        "hangs" => std::future::pending().await,
+        "fails" => transaction.batch_execute("SELECT 1 / 0").await?,
+        "mistypes" => drop(transaction.execute(credit, &[&"text"]).await?),
+        "swallows" => drop(transaction.batch_execute("SELECT 1 / 0").await),
+        "rolls back" => transaction.batch_execute("ROLLBACK").await?,
+        _ => {}
+    }
+    Ok(())
+}
+
+fn wallet(database: DatabaseSettings, seconds: u64) -> Destination<impl Deliver> {
+    let within = Duration::from_secs(seconds);
+    Destination {
+        call: InTransaction::new("wallet", database, within, None, |event, transaction| {
+            Box::pin(credit(event, transaction))
+        }),
+        breaker: Breaker::new(Limits::default()),
+    }
+}
+
+async fn attempt(to: &Destination<impl Deliver>, id: &str) -> Result<(), Failure> {
+    let (whole, turn) = (
+        sample("a", id, 1).whole(),
+        to.turn(
+            hookgate_delivery::retries::Retries::new(&to.breaker, false).probe_order("acme", "a"),
+        )
+        .await,
+    );
+    let outcome = to
+        .attempt(
+            &Event::read(&whole).unwrap(),
+            turn,
+            &mut hookgate_delivery::outcome::ResponseCapture::default(),
+        )
+        .await;
+    outcome.map_err(|failed| failed.failure)
+}
+
+#[tokio::test]
+async fn one_event_in_two_handlers_at_once_is_applied_by_one() {
+    let (sql, database) = migrated().await;
+    sql.ask("CREATE TABLE wallet AS SELECT 0 balance").await;
+    sql.ask("BEGIN; LOCK wallet").await;
+    let to = wallet(database, 30);
+    let both_wait = async {
+        let waiting = "SELECT pg_stat_clear_snapshot();
+            SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'";
+        until(&sql, waiting, "\n2").await;
+        sql.ask("COMMIT").await;
+    };
+    let ended = tokio::join!(attempt(&to, "e1"), attempt(&to, "e1"), both_wait);
+    assert_eq!(ended, (Ok(()), Ok(()), ()));
+    assert_eq!(sql.ask(STATE).await, "100|1");
+}
+
+#[tokio::test]
+async fn a_handler_that_ends_badly_leaves_nothing_and_spoils_no_connection() {
+    let (sql, mut database) = migrated().await;
+    sql.ask("CREATE TABLE wallet AS SELECT 0 balance").await;
+    database.max_connections = 1;
+    let to = wallet(database, 3);
+    let ways = [
+        ("refuses", "Permanent(\"no"),
+        ("panics", "Permanent(\"the handler panicked"),
+        (
+            "hangs",
+            "Transient { reason: \"the transaction did not finish within 3s",
+        ),
+        ("fails", "Permanent(\"division by zero (SQLSTATE 22012)"),
+        ("mistypes", "Permanent(\"error serializing parameter 0"),
+        (
+            "swallows",
+            "Permanent(\"the handler ignored a statement that failed",
+        ),
+        (
+            "rolls back",
+            "Permanent(\"the handler rolled the transaction back",
+        ),
+    ];
+    for (good, (id, expected)) in (1..).zip(ways) {
+        let said = format!("{:?}", attempt(&to, id).await.unwrap_err());
+        assert!(said.starts_with(expected), "{id}: {said}");
+        attempt(&to, &format!("after it {id}")).await.unwrap();
+        assert_eq!(sql.ask(STATE).await, format!("{good}00|{good}"), "{id}");
+    }
+}
+
+#[tokio::test]
+async fn a_worker_that_is_frozen_in_its_transaction_loses_its_locks() {
+    let (sql, database) = migrated().await;
+    sql.ask("CREATE TABLE wallet AS SELECT 0 balance").await;
+    let (frozen, other) = (wallet(database.clone(), 3), wallet(database, 30));
+    let mut hanging = Box::pin(attempt(&frozen, "hangs"));
+    let has_written = "SELECT count(*) FROM pg_stat_activity
+        WHERE datname = current_database() AND state = 'idle in transaction' AND backend_xid IS NOT NULL
+            AND query LIKE 'UPDATE%' AND pid IN (SELECT pid FROM pg_locks WHERE relation = 'wallet'::regclass)";
+    tokio::select! {
+        ended = &mut hanging => panic!("{ended:?}"),
+        () = until(&sql, has_written, "1") => {}
+    }
+    // The frozen attempt is no longer polled, so its client-side timeout cannot release the lock.
+    attempt(&other, "e1").await.unwrap();
+    assert_eq!(sql.ask(STATE).await, "100|1");
+}
+
+#[tokio::test]
+async fn a_handlers_own_transient_failure_closes_no_connection() {
+    let (sql, database) = migrated().await;
+    sql.ask("CREATE TABLE wallet AS SELECT 0 balance").await;
+    let others = "SELECT pid FROM pg_stat_activity WHERE datname = current_database() AND backend_type = 'client backend'
+        AND pid <> pg_backend_pid()";
+    let to = wallet(database, 30);
+    attempt(&to, "e1").await.unwrap();
+    let before = sql.ask(others).await;
+    assert_eq!(
+        attempt(&to, "defers").await,
+        Err(Failure::transient("later"))
+    );
+    attempt(&to, "e2").await.unwrap();
+    assert_eq!(sql.ask(others).await, before);
+    assert_eq!(sql.ask(STATE).await, "200|2");
+}
+
+#[tokio::test]
+async fn a_guarded_handler_is_called_for_the_next_sequence_alone() {
+    let (sql, database) = migrated().await;
+    sql.ask("CREATE TABLE wallet AS SELECT 0 balance").await;
+    let to = InTransaction::new(
+        "wallet",
+        database,
+        Duration::from_secs(30),
+        Some(0),
+        |event, transaction| Box::pin(credit(event, transaction)),
+    );
+    assert!(to.guards_sequence());
+    for (id, sequence, expected, state) in [
+        ("e1", "1", "Err(OutOfOrder", "0|0"),
+        ("refuses", "0", "Err(Permanent", "0|0"),
+        ("e0", "0", "Ok", "100|1"),
+        ("e0", "0", "Ok", "100|1"),
+        ("other", "0", "Err(OutOfOrder", "100|1"),
+        ("e1", "1", "Ok", "200|2"),
+    ] {
+        let whole = hookgate_delivery::testing::numbered(id, sequence, 1).whole();
+        let ended = format!("{:?}", to.deliver(&Event::read(&whole).unwrap()).await);
+        assert!(ended.starts_with(expected), "{id}: {ended}");
+        assert_eq!(sql.ask(STATE).await, state, "{id}");
+    }
+}

@@ -1,0 +1,148 @@
+//! The content of notifications, and their conversion to events.
+
+use std::time::{Duration, UNIX_EPOCH};
+
+use hookgate_delivery::event::{Event, synthetic_context};
+use hookgate_interfaces::payloads::sha256_hex;
+use hookgate_message::{Message, attribute};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use crate::routing::route::SYSTEM;
+
+/// The occasion of a notification.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum NotificationKind {
+    /// A destination keeps failing.
+    #[default]
+    Failing,
+    /// A destination works again.
+    Recovered,
+    /// A key was parked.
+    Parked,
+    /// A source keeps rejecting deliveries.
+    Rejecting,
+}
+
+impl NotificationKind {
+    /// The event types of all kinds, in order.
+    pub const TYPES: [&str; 4] = [
+        "hookgate.destination.failing",
+        "hookgate.destination.recovered",
+        "hookgate.key.parked",
+        "hookgate.source.rejecting",
+    ];
+
+    pub(crate) fn name(self) -> &'static str {
+        Self::TYPES[self as usize]
+    }
+}
+
+/// Text that does not apply is empty. Times are in milliseconds since the Unix epoch.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Notification {
+    pub kind: NotificationKind,
+    /// The tenant that may subscribe to it, or [`SYSTEM`].
+    pub owner: String,
+    /// The start of the incident.
+    pub since: u64,
+    /// The time of the failure or the delivery that is reported.
+    pub at: u64,
+    pub tenant: String,
+    pub destination: String,
+    pub source: String,
+    pub key: String,
+    pub event_id: String,
+    pub error: String,
+}
+
+fn rfc3339(time: u64) -> String {
+    humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(time)).to_string()
+}
+
+impl Notification {
+    fn summary(&self) -> String {
+        let Self {
+            tenant,
+            destination,
+            source,
+            key,
+            ..
+        } = self;
+        match self.kind {
+            NotificationKind::Failing => format!("The destination {destination} is failing."),
+            NotificationKind::Recovered => format!("The destination {destination} has recovered."),
+            NotificationKind::Parked if destination.is_empty() => {
+                format!("The key {key} is parked for all destinations.")
+            }
+            NotificationKind::Parked => {
+                format!("The key {key} is parked for the destination {destination}.")
+            }
+            NotificationKind::Rejecting => {
+                format!("The source {tenant}/{source} is rejecting deliveries.")
+            }
+        }
+    }
+
+    /// Returns the event, which is the same on every worker. `tenant_version` is that of a tenant of the management API.
+    pub fn event(&self, tenant_version: Option<u64>) -> Event {
+        let digest =
+            |value: serde_json::Value| sha256_hex(value.to_string().as_bytes())[..32].to_owned();
+        let (kind, incident) = (
+            self.kind.name(),
+            digest(json!([
+                self.since,
+                self.tenant,
+                self.destination,
+                self.source,
+                self.key
+            ])),
+        );
+        let id = format!("{incident}-{}", kind.rsplit('.').next().unwrap_or_default());
+        let fields = [
+            ("type", kind),
+            ("incident", &incident),
+            ("summary", &self.summary()),
+            ("since", &rfc3339(self.since)),
+            ("tenant", &self.tenant),
+            ("destination", &self.destination),
+            ("source", &self.source),
+            ("key", &self.key),
+            ("event_id", &self.event_id),
+            ("error", &self.error),
+        ];
+        let body: serde_json::Value = fields
+            .into_iter()
+            .filter(|(_, value)| !value.is_empty())
+            .collect();
+        let mut context = json!(synthetic_context("hookgate", &id, self.at));
+        if let Some(version) = tenant_version {
+            context["tenant_version"] = version.into();
+        }
+        // A recovery follows its failure, and neither waits behind the notifications of many parked keys.
+        let subject = digest(json!([
+            self.destination,
+            self.source,
+            self.kind == NotificationKind::Parked
+        ]));
+        let attributes = [
+            (attribute::SPECVERSION, "1.0".to_owned()),
+            (attribute::ID, id.clone()),
+            (attribute::SOURCE, format!("/{}/{SYSTEM}", self.owner)),
+            (attribute::TYPE, kind.to_owned()),
+            (attribute::TIME, rfc3339(self.at)),
+            (attribute::SUBJECT, subject.clone()),
+            (attribute::CONTENT_TYPE, "application/json".to_owned()),
+            (attribute::HOOKGATE, context.to_string()),
+        ];
+        let message = Message {
+            deduplication_id: id,
+            group_id: format!("{}.{SYSTEM}.{subject}", self.owner),
+            attributes: attributes.map(|(name, value)| (name.into(), value)).into(),
+            body: bytes::Bytes::new(),
+        };
+        Event::new(message, body.to_string(), &self.at.to_string(), 1)
+    }
+}

@@ -1,0 +1,142 @@
+//! Stores incidents, so that all workers together report each one once.
+//!
+//! An incident is a key record without entries, at a destination that does not exist. That gives it conditional writes and an
+//! index by time in every parking store, without a migration. It adds nothing to the totals, so no worker drains it.
+
+use hookgate_delivery::clock::wall_ms;
+use hookgate_delivery::parking::ParkingError;
+use hookgate_delivery::parking::backlog::record::{BacklogId, KeyRecord};
+use hookgate_delivery::parking::backlog::settings::BacklogSettings;
+use hookgate_delivery::parking::backlog::store::{BacklogStore, BacklogWrite, KeyChange};
+use serde::{Deserialize, Serialize};
+
+use super::notification::{Notification, NotificationKind};
+use crate::routing::health::MAX_GAP;
+
+pub(super) const INCIDENTS: &str = "(incidents)";
+
+/// The prefix of the key of a destination's incident.
+pub(super) const OF_DESTINATION: &str = "(destination)";
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum IncidentStage {
+    /// The notification has yet to be added to the backlogs. Any worker may do that once the record is due.
+    Pending,
+    /// The destination is failing. The record has been due since the reported failure.
+    Open,
+    /// The record only prevents a repetition, and is deleted when it is due.
+    Reported,
+}
+
+/// An incident's record as it was last read or written.
+pub(super) struct Incident<'a> {
+    store: &'a dyn BacklogStore,
+    id: BacklogId,
+    record: Option<KeyRecord>,
+    pub state: Option<(IncidentStage, Notification)>,
+}
+
+impl<'a> Incident<'a> {
+    pub async fn read(store: &'a dyn BacklogStore, key: &str) -> Result<Self, ParkingError> {
+        let id = BacklogId::new(key, INCIDENTS);
+        let record = store.record(&id).await?;
+        let state = record
+            .as_ref()
+            .and_then(|record| record.incident.as_deref())
+            .map(serde_json::from_str)
+            .transpose()?;
+        Ok(Self {
+            store,
+            id,
+            record,
+            state,
+        })
+    }
+
+    pub fn due(&self) -> u64 {
+        self.record.as_ref().map_or(0, |record| record.due)
+    }
+
+    /// Returns `false` if another process has changed the record.
+    pub async fn write(
+        &mut self,
+        stage: IncidentStage,
+        notification: &Notification,
+        due: u64,
+    ) -> Result<bool, ParkingError> {
+        let incident = Some(serde_json::to_string(&(stage, notification))?.into());
+        self.replace(Some(KeyRecord {
+            id: self.id.clone(),
+            version: fastrand::i64(..),
+            due,
+            incident,
+            ..KeyRecord::default()
+        }))
+        .await
+    }
+
+    pub async fn replace(&mut self, after: Option<KeyRecord>) -> Result<bool, ParkingError> {
+        let before = std::mem::replace(&mut self.record, after.clone());
+        let change = Some(KeyChange {
+            id: self.id.clone(),
+            before,
+            after,
+            add: None,
+            remove: Vec::new(),
+        });
+        self.store
+            .write(vec![BacklogWrite {
+                change,
+                progress: None,
+            }])
+            .await
+            .pop()
+            .unwrap_or(Ok(false))
+    }
+}
+
+/// Records that a source has begun or ceased to reject deliveries. Returns `false` if the call is to be repeated later.
+pub async fn report_source(
+    store: &dyn BacklogStore,
+    tenant: &str,
+    source: &str,
+    is_rejecting: bool,
+) -> Result<bool, ParkingError> {
+    let (mut incident, now) = (
+        Incident::read(store, &format!("(source){tenant}/{source}")).await?,
+        wall_ms(),
+    );
+    match (incident.state.take(), is_rejecting) {
+        (None, false) => Ok(true),
+        (Some((IncidentStage::Pending, _)), false) if incident.due() > now => Ok(false),
+        (Some((_, reported)), false) => {
+            incident
+                .write(
+                    IncidentStage::Reported,
+                    &reported,
+                    incident.due().min(now + MAX_GAP),
+                )
+                .await
+        }
+        // The previous incident may have ended only recently.
+        (Some((stage, _)), true) if incident.due() > now => {
+            Ok(stage == IncidentStage::Pending || incident.due() > now + MAX_GAP)
+        }
+        (_, true) if !BacklogSettings::read(store).await?.is_enabled => Ok(true),
+        (_, true) => {
+            let notification = Notification {
+                kind: NotificationKind::Rejecting,
+                owner: tenant.to_owned(),
+                since: now,
+                at: now,
+                tenant: tenant.to_owned(),
+                source: source.to_owned(),
+                ..Notification::default()
+            };
+            incident
+                .write(IncidentStage::Pending, &notification, 0)
+                .await
+        }
+    }
+}

@@ -1,0 +1,149 @@
+//! Deletes old rows from `processed_events` at startup and every hour.
+//!
+//! The configured `[horizon]` is only an assumption about how long events can be redelivered. Each round therefore
+//! queries the queues' actual retention periods and the age of the oldest stored event, and keeps every row that may
+//! still be needed. If those queries fail, the round deletes nothing.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use hookgate_delivery::broker::{Broker, BrokerError};
+use hookgate_delivery::clock::wall_ms;
+use hookgate_delivery::destination::Deliver;
+use hookgate_delivery::parking::backlog::parked::ParkedScope;
+use hookgate_delivery::parking::view::ParkedView;
+use hookgate_delivery::parking::{Parking, ParkingError};
+use hookgate_delivery::processed::{Horizon, Processed};
+use tokio::time::sleep;
+
+use crate::work::Processor;
+
+/// The released log target.
+const LOG_TARGET: &str = "hookgate_consumer::prune";
+
+const EVERY: Duration = Duration::from_hours(1);
+
+/// The delay after a failed round.
+const REST: Duration = Duration::from_mins(1);
+
+/// The destinations whose tables are pruned, and the queues and parking store that determine how long rows must be kept.
+pub(crate) struct Pruner<'a, B, D, P> {
+    pub work: &'a Processor<D, P>,
+    /// Each queue with its dead-letter queue.
+    pub queues: Vec<(&'a B, Option<&'a B>)>,
+}
+
+impl<B: Broker, D: Deliver, P: Parking> Pruner<'_, B, D, P> {
+    pub async fn run(self) {
+        again_and_again(|| self.round()).await;
+    }
+
+    /// Prunes every table. Returns whether the whole round succeeded.
+    async fn round(&self) -> bool {
+        let processed = self.processed();
+        if processed.is_empty() {
+            return true;
+        }
+        let seen = match self.seen().await {
+            Ok(seen) => seen,
+            Err(error) => {
+                tracing::warn!(target: LOG_TARGET, error, "processed events are not pruned yet");
+                return false;
+            }
+        };
+        tables(&processed, &seen).await
+    }
+
+    fn processed(&self) -> Vec<Processed> {
+        let routing = self.work.routing.load();
+        routing
+            .iter()
+            .filter_map(|(_, to)| to.destination.call.processed().cloned())
+            .collect()
+    }
+
+    async fn seen(&self) -> Result<Horizon, String> {
+        let queues = retentions(&self.queues).await;
+        Ok(Horizon {
+            parking_age: self
+                .parking_age()
+                .await
+                .map_err(|error| error.to_string())?,
+            ..queues.map_err(|error| error.to_string())?
+        })
+    }
+
+    async fn parking_age(&self) -> Result<Duration, ParkingError> {
+        let parked = ParkedView::new(&*self.work.parking, ParkedScope::Everything);
+        let mut oldest = parked.survey(|_, _| async {}).await?.oldest;
+        if let Some(runtime) = &self.work.backlog {
+            let store = &runtime.backlog.store;
+            let waiting: BTreeSet<_> = store
+                .overview()
+                .await?
+                .totals
+                .into_keys()
+                .map(|(name, _)| name)
+                .collect();
+            for table in self
+                .processed()
+                .iter()
+                .filter(|table| waiting.contains(&table.destination))
+            {
+                oldest = oldest
+                    .into_iter()
+                    .chain(store.oldest(&table.destination).await?)
+                    .min();
+            }
+        }
+        let age = oldest.map_or(0, |since| wall_ms().saturating_sub(since));
+        Ok(Duration::from_secs(age / 1_000))
+    }
+}
+
+/// Runs `round` immediately and then every hour. If a round returns `false`, the next one runs after a minute.
+pub async fn again_and_again<F: Future<Output = bool>>(round: impl Fn() -> F) {
+    loop {
+        sleep(if round().await { EVERY } else { REST }).await;
+    }
+}
+
+/// Prunes the given tables. Returns whether pruning succeeded for all of them.
+pub async fn tables(tables: &[Processed], seen: &Horizon) -> bool {
+    let mut is_well = true;
+    for Processed { table, destination } in tables {
+        if let Some(reason) = table.objection(seen) {
+            tracing::warn!(
+                target: LOG_TARGET,
+                destination,
+                reason,
+                "processed events are kept for longer than `processed_ttl`"
+            );
+        }
+        match table.prune(destination, seen).await {
+            Ok(0) => {}
+            Ok(rows) => {
+                tracing::info!(target: LOG_TARGET, destination, rows, "processed events were pruned");
+            }
+            Err(error) => {
+                is_well = false;
+                tracing::warn!(target: LOG_TARGET, destination, %error, "processed events are not pruned yet");
+            }
+        }
+    }
+    is_well
+}
+
+/// Returns the longest retention periods among the queues, and among their dead-letter queues.
+pub async fn retentions<B: Broker>(queues: &[(&B, Option<&B>)]) -> Result<Horizon, BrokerError> {
+    let mut longest = Horizon::ZERO;
+    for (queue, dead_letters) in queues {
+        longest.queue_retention = longest.queue_retention.max(queue.query_retention().await?);
+        if let Some(queue) = dead_letters {
+            longest.dead_letter_retention = longest
+                .dead_letter_retention
+                .max(queue.query_retention().await?);
+        }
+    }
+    Ok(longest)
+}

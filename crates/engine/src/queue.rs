@@ -1,0 +1,340 @@
+//! Schedules events. The engine receives messages up to the in-flight limits and processes the messages of each
+//! ordering key one at a time. It acknowledges a message after the event has been durably delivered or stored.
+//!
+//! The messages of one key that arrive in the same pull share a lease, which heartbeats extend. If the lease is lost,
+//! another worker may receive the messages, so this worker neither starts nor acknowledges any of them. They are
+//! completed after their next receive.
+
+mod budget;
+mod dead_letters;
+mod lease;
+mod retry;
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+use std::time::Duration;
+
+use budget::{InFlightBudget, InFlightEvent};
+use futures_util::future::{BoxFuture, OptionFuture, join_all};
+use hookgate_delivery::broker::{Broker, Pulled, REST, Receipt};
+use hookgate_delivery::destination::Deliver;
+use hookgate_delivery::failpoint;
+use hookgate_delivery::parking::Parking;
+use hookgate_process::signals::StopSignals;
+use lease::Lease;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, timeout};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::limits::Limits;
+use crate::notify::Notifier;
+use crate::prune::Pruner;
+use crate::work::backlog::AbortTasks;
+use crate::work::backlog::patience::PendingMessages;
+use crate::work::{Processor, Work, WorkLease as _};
+
+/// The released log target.
+const LOG_TARGET: &str = "hookgate_consumer::engine";
+
+/// The maximum number of concurrent pulls. Each pull that returns a full batch raises the current limit by one. Any
+/// other result resets the limit to one.
+const PULLS: usize = 8;
+
+/// The tasks that receive and process messages.
+#[derive(Default)]
+struct KeyTasks {
+    /// The tasks that process leases. Each returns its ordering key.
+    tasks: JoinSet<String>,
+    /// For each key, a token that is cancelled when the key's latest task finishes. The key's next task waits for it.
+    latest: HashMap<String, CancellationToken>,
+    /// The pulls in progress. Each returns the number of requested messages, the received messages and its start time.
+    pulls: JoinSet<(usize, (Vec<Pulled>, Instant))>,
+}
+
+/// Receives messages from a broker and processes them concurrently, in order within each ordering key.
+pub struct Engine<B, D, P> {
+    broker: Arc<B>,
+    /// The dead-letter queue, if one is configured.
+    dead: Option<B>,
+    work: Arc<Processor<D, P>>,
+    limits: Limits,
+    room: Arc<InFlightBudget>,
+    /// Cancelled when the shutdown grace period expires, which also aborts attempts in progress.
+    cut: CancellationToken,
+}
+
+impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
+    /// Creates an engine. If `dead` is given, the messages of that dead-letter queue are moved to the parking store.
+    pub fn new(broker: B, dead: Option<B>, work: Work<D, P>, limits: Limits) -> Arc<Self> {
+        Self::with_processor(
+            broker,
+            dead,
+            Arc::new(Processor::new(work, &limits)),
+            limits,
+        )
+    }
+
+    /// Like [`Self::new`], with a processor that the caller can reload.
+    #[doc(hidden)]
+    pub fn with_processor(
+        broker: B,
+        dead: Option<B>,
+        work: Arc<Processor<D, P>>,
+        limits: Limits,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            broker: Arc::new(broker),
+            dead,
+            room: InFlightBudget::new(&limits, Arc::clone(&work.telemetry)),
+            cut: work
+                .backlog
+                .as_ref()
+                .map_or_else(CancellationToken::new, |runtime| runtime.cut.clone()),
+            work,
+            limits,
+        })
+    }
+
+    /// Creates an engine for another queue of the same worker. It has in-flight limits of its own.
+    #[doc(hidden)]
+    pub fn for_queue(&self, broker: B, dead: Option<B>) -> Arc<Self> {
+        Arc::new(Self {
+            broker: Arc::new(broker),
+            dead,
+            room: InFlightBudget::new(&self.limits, Arc::clone(&self.work.telemetry)),
+            work: Arc::clone(&self.work),
+            limits: self.limits.clone(),
+            cut: self.cut.clone(),
+        })
+    }
+
+    /// Prunes `processed_events` periodically. Never returns.
+    #[doc(hidden)]
+    pub async fn prune(self: Arc<Self>, others: Vec<Arc<Self>>) {
+        let engines = std::iter::once(&self).chain(&others);
+        let pruner = Pruner {
+            work: &self.work,
+            queues: engines
+                .map(|engine| (&*engine.broker, engine.dead.as_ref()))
+                .collect(),
+        };
+        pruner.run().await;
+    }
+
+    /// Processes events until the `stop` token of [`Work`] is cancelled. In-flight events then finish or are released
+    /// to the queue.
+    pub async fn run(self: &Arc<Self>) {
+        self.run_with(&[]).await;
+    }
+
+    /// Like [`Self::run`], and also consumes the queues of `others`, which [`Self::for_queue`] has created.
+    ///
+    /// The future's type is erased. Otherwise a program that spawns it exceeds the compiler's recursion limit.
+    #[doc(hidden)]
+    pub fn run_with<'a>(self: &'a Arc<Self>, others: &'a [Arc<Self>]) -> BoxFuture<'a, ()> {
+        Box::pin(self.run_and_drain(others))
+    }
+
+    async fn run_and_drain(self: &Arc<Self>, others: &[Arc<Self>]) {
+        let stop = &self.work.stop;
+        let queues = join_all(std::iter::once(self).chain(others).map(Self::consume));
+        let retries = self.cut.run_until_cancelled(self.retries());
+        let backlog = self.work.backlog_worker();
+        let monitor = async {
+            if let Some(backlog) = &backlog {
+                stop.run_until_cancelled(backlog.monitor()).await;
+            }
+        };
+        let mut all = Box::pin(async {
+            let mut notifier = backlog.as_ref().map(Notifier::new);
+            tokio::join!(
+                queues,
+                retries,
+                monitor,
+                OptionFuture::from(notifier.as_mut().map(Notifier::run))
+            );
+            OptionFuture::from(notifier.as_mut().map(Notifier::poll)).await;
+            if let Some(backlog) = &backlog {
+                backlog.runtime.join().await;
+            }
+        });
+        let _abort = self.work.backlog.as_deref().map(AbortTasks);
+        let too_late = async {
+            stop.cancelled().await;
+            sleep(self.limits.drain).await;
+        };
+        tokio::select! {
+            biased;
+            () = &mut all => return,
+            () = too_late => self.cut.cancel(),
+        }
+        tracing::warn!(
+            target: LOG_TARGET,
+            "the shutdown grace period expired: unfinished messages will be redelivered"
+        );
+        // Releasing messages must not delay shutdown if the queue is unresponsive.
+        let _ = timeout(REST, all).await;
+    }
+
+    /// Processes the messages of the queue and its dead-letter queue until the worker stops.
+    async fn consume(self: &Arc<Self>) {
+        let queue = async {
+            let mut keys = KeyTasks::default();
+            self.work
+                .stop
+                .run_until_cancelled(self.pull_on(&mut keys))
+                .await;
+            if self.broker.interrupt_pulls() {
+                // A lease that starts after the stop only releases its messages.
+                while let Some(Ok((_, (pulled, since)))) = keys.pulls.join_next().await {
+                    self.admit(pulled, since, &mut keys);
+                }
+            }
+            keys.pulls.abort_all();
+            while keys.tasks.join_next().await.is_some() {}
+        };
+        tokio::join!(queue, self.cut.run_until_cancelled(self.dead_letters()));
+    }
+
+    async fn pull_on(self: &Arc<Self>, keys: &mut KeyTasks) {
+        let (mut allowed, mut asked) = (1, 0);
+        loop {
+            tokio::select! {
+                biased;
+                Some(Ok(key)) = keys.tasks.join_next() => {
+                    if keys.latest.get(&key).is_some_and(CancellationToken::is_cancelled) {
+                        keys.latest.remove(&key);
+                    }
+                }
+                Some(ended) = keys.pulls.join_next() => {
+                    let (max, (pulled, since)) = ended.expect("a pull does not panic");
+                    asked -= max;
+                    allowed = if pulled.len() == max { PULLS.min(allowed + 1) } else { 1 };
+                    self.admit(pulled, since, keys);
+                }
+                max = self.room.for_pull(asked), if keys.pulls.len() < allowed => {
+                    asked += max;
+                    let engine = Arc::clone(self);
+                    keys.pulls.spawn(async move { (max, engine.pull(max).await) });
+                }
+            }
+        }
+    }
+
+    /// Receives messages. Also returns the start time of the request, because the messages are certain to be invisible
+    /// for one visibility timeout from that time.
+    async fn pull(&self, max: usize) -> (Vec<Pulled>, Instant) {
+        let since = Instant::now();
+        let pulled = self.broker.pull(max).await;
+        let telemetry = &self.work.telemetry;
+        telemetry.pulled(pulled.is_ok());
+        if let Err(error) = &pulled {
+            if let Some(line) = telemetry.queue_outage.failed("pull") {
+                tracing::warn!(target: LOG_TARGET, %error, left_out = line.left_out, "no messages could be pulled");
+            }
+            sleep(REST).await;
+        } else if let Some(failures) = telemetry.queue_outage.succeeded() {
+            tracing::info!(target: LOG_TARGET, failures, "the queue works again");
+        }
+        (pulled.unwrap_or_default(), since)
+    }
+
+    /// Groups received messages by ordering key and spawns a task for each key.
+    fn admit(self: &Arc<Self>, pulled: Vec<Pulled>, since: Instant, keys: &mut KeyTasks) {
+        if !pulled.is_empty() {
+            failpoint::here(failpoint::AFTER_RECEIVE);
+        }
+        let mut by_key: BTreeMap<String, (Vec<InFlightEvent>, Vec<Receipt>)> = BTreeMap::new();
+        for Pulled { event, receipt } in pulled {
+            let (events, receipts) = by_key.entry(event.group().to_owned()).or_default();
+            events.push(self.room.hold(event));
+            receipts.push(receipt);
+        }
+        for (key, (events, receipts)) in by_key {
+            let (engine, end) = (Arc::clone(self), CancellationToken::new());
+            let lease = Lease::new(
+                Arc::clone(&self.broker),
+                receipts,
+                since,
+                self.limits.visibility,
+                &self.work.stop,
+                Arc::clone(&self.work.telemetry),
+            );
+            let before = keys.latest.insert(key.clone(), end.clone());
+            keys.tasks.spawn(async move {
+                let _end = end.drop_guard();
+                engine.cut.run_until_cancelled(lease.confirm()).await;
+                // Send heartbeats from a separate task, so that they continue if a handler blocks its thread.
+                let heartbeats = AbortOnDropHandle::new(tokio::spawn(Arc::clone(&lease).keep()));
+                if let Some(before) = before {
+                    before.cancelled().await;
+                }
+                Box::pin(engine.in_order(events, &lease)).await;
+                drop(heartbeats);
+                lease.give_back().await;
+                key
+            });
+        }
+    }
+
+    /// Processes a lease's events in order. Stops at the first event that is not acknowledged.
+    async fn in_order(&self, events: Vec<InFlightEvent>, lease: &Arc<Lease<B>>) {
+        let mut pending = PendingMessages {
+            count: events.len(),
+            waited: Duration::ZERO,
+        };
+        for held in events {
+            let (work, event, started) = (&self.work, &held.event, Instant::now());
+            let effect = async move {
+                work.telemetry.history.event(event);
+                work.event(event, self.last_receive(event).await, pending, lease)
+                    .await
+            };
+            let ended = match lease.lasts().await {
+                true => self.cut.run_until_cancelled(effect).await,
+                false => None,
+            };
+            (pending.count, pending.waited) =
+                (pending.count - 1, pending.waited + started.elapsed());
+            if let Some(Ok(ended)) = ended {
+                work.telemetry.history.flush_event(event).await;
+                failpoint::here(failpoint::BEFORE_ACKNOWLEDGE);
+                let deletion = self.cut.run_until_cancelled(lease.acknowledge(event));
+                let is_deleted = deletion.await == Some(true);
+                failpoint::here(failpoint::AFTER_ACKNOWLEDGE);
+                // Record progress even after the grace period has expired. Otherwise an event whose message was not
+                // deleted would be delivered again.
+                work.note(event, ended, is_deleted).await;
+                if is_deleted {
+                    continue;
+                }
+            } else {
+                work.telemetry.event("left");
+            }
+            if !lease.is_held() {
+                work.telemetry.receipt_lost();
+                if let Some(line) = work.telemetry.queue_outage.failed("lost") {
+                    tracing::warn!(
+                        target: LOG_TARGET,
+                        id = event.id(),
+                        left_out = line.left_out,
+                        "a message could not be deleted in time: it will be redelivered, and completed deliveries are \
+                         remembered"
+                    );
+                }
+            }
+            return;
+        }
+    }
+}
+
+/// Completes when the process receives SIGTERM or SIGINT, or when `stop` is cancelled. Intended for programs that run
+/// an [`Engine`] directly.
+pub async fn stopped(stop: CancellationToken) -> std::io::Result<()> {
+    stop.run_until_cancelled(StopSignals::new()?.next()).await;
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests;

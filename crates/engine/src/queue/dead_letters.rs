@@ -1,0 +1,257 @@
+//! Moves dead letters to the parking store, so that operators find all failed events in one place.
+//!
+//! When the queue moves a message to the dead-letter queue, later events of the same key overtake it. To prevent that,
+//! a message moves to the backlog on its last receive, while it still blocks the later events. Without a backlog it is
+//! parked. A message that reaches the
+//! dead-letter queue anyway is inserted at the correct position among its key's parked events.
+
+use std::collections::HashMap;
+
+use hookgate_delivery::broker::{Broker, Pulled, REST};
+use hookgate_delivery::clock::wall_ms;
+use hookgate_delivery::destination::Deliver;
+use hookgate_delivery::event::Event;
+use hookgate_delivery::parking::backlog::key::AddReason;
+use hookgate_delivery::parking::backlog::parked::ParkedScope;
+use hookgate_delivery::parking::backlog::record::BacklogId;
+use hookgate_delivery::parking::kept::KeepError;
+use hookgate_delivery::parking::view::ParkedView;
+use hookgate_delivery::parking::{FailureRecord, Parking, ParkingError, is_finished};
+use hookgate_message::Received;
+use tokio::time::sleep;
+
+use super::Engine;
+use crate::reshape::input::InputCache;
+use crate::routing::changes::without;
+use crate::routing::tenant::TenantMode;
+use crate::work::backlog::BacklogWorker;
+use crate::work::backlog::entry::RoutedEvent;
+use crate::work::tenants::has_been_held;
+use crate::work::{self, WorkOutcome};
+
+/// The released log target, which filters and queries depend on. It differs from the module path.
+const LOG_TARGET: &str = "hookgate_consumer::engine::dead";
+
+/// The receive count below which an event is always attempted, so that a few consecutive restarts do not park it.
+const OFTEN: u32 = 5;
+
+/// The maximum number of keys for which the position of the latest dead letter is cached.
+const REMEMBERED: usize = 1_000;
+
+fn never_acknowledged(event: &Event, then: &str) -> FailureRecord {
+    let now = wall_ms();
+    FailureRecord {
+        error: format!(
+            "received {} times and never acknowledged: {then}",
+            event.receives
+        ),
+        attempts: event.receives,
+        first_at: now,
+        last_at: now,
+        ..FailureRecord::default()
+    }
+}
+
+impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
+    /// Returns a failure record if this is the message's last receive before it would move to the dead-letter queue.
+    pub(super) async fn last_receive(&self, event: &Event) -> Option<FailureRecord> {
+        if event.receives < OFTEN || (self.dead.is_none() && !self.work.is_backlog_enabled()) {
+            return None;
+        }
+        let is_last = u64::from(event.receives) >= self.broker.max_receives().await?;
+        is_last.then(|| {
+            never_acknowledged(event, "it was parked before later events could overtake it")
+        })
+    }
+
+    /// Moves messages from the dead-letter queue to the parking store until the worker stops.
+    pub(super) async fn dead_letters(&self) {
+        let Some(dead) = &self.dead else {
+            return;
+        };
+        // The position of each key's latest dead letter. The search for the next dead letter's position starts there.
+        let mut places = HashMap::new();
+        let telemetry = &self.work.telemetry;
+        self.work
+            .stop
+            .run_until_cancelled(self.settings_loaded())
+            .await;
+        while let Some(pulled) = self.work.stop.run_until_cancelled(dead.pull(1)).await {
+            if let Err(error) = &pulled {
+                if let Some(line) = telemetry.queue_outage.failed("dead letters") {
+                    tracing::warn!(target: LOG_TARGET, %error, left_out = line.left_out, "no dead letters could be pulled");
+                }
+                sleep(REST).await;
+            }
+            let pulled = pulled.unwrap_or_default();
+            if pulled.is_empty() || places.len() >= REMEMBERED {
+                places.clear();
+            }
+            for Pulled { mut event, receipt } in pulled {
+                let after = places.remove(event.group());
+                telemetry.history.event(&event);
+                let outcome = match Box::pin(self.park_letter(&mut event, after)).await {
+                    Ok(outcome) => outcome,
+                    Err(error) => {
+                        if let Some(line) = telemetry.parking_line("dead letter") {
+                            tracing::warn!(target: LOG_TARGET, %error, left_out = line.left_out, "a dead letter is not parked yet");
+                        }
+                        continue;
+                    }
+                };
+                telemetry.history.flush().await;
+                if let Err(error) = dead.delete(&receipt).await {
+                    if let Some(line) = telemetry.queue_outage.failed("delete") {
+                        tracing::warn!(
+                            target: LOG_TARGET, %error, id = event.id(), left_out = line.left_out,
+                            "a message could not be deleted yet"
+                        );
+                    }
+                } else {
+                    self.work.note(&event, outcome, true).await;
+                    places.insert(event.message.group_id, event.sequence);
+                }
+            }
+        }
+    }
+
+    /// Parks a dead letter, and sets its `sequence` to its position.
+    async fn park_letter(
+        &self,
+        event: &mut Event,
+        after: Option<String>,
+    ) -> Result<WorkOutcome, KeepError> {
+        let (parking, for_all) = (
+            &*self.work.parking,
+            ParkedView::for_all(&*self.work.parking),
+        );
+        let done = parking.done(event.known_by()).await?;
+        let is_parked = for_all.key(event.group()).await?.is_some();
+        let mode = self.work.tenant_mode(event, None).await;
+        if mode == Some(TenantMode::Discard) || has_been_held(event, &done) {
+            return Ok(WorkOutcome::Done {
+                is_noted: !done.is_empty(),
+                at: done,
+            });
+        }
+        let lost_routes = self.work.lost_routes(event, &done).await?;
+        if lost_routes.is_none() && mode.is_some() && self.work.skips(event, &done) {
+            return Ok(self.work.skip(event));
+        }
+        let failed = lost_routes
+            .unwrap_or_else(|| never_acknowledged(event, "it came by the dead-letter queue"));
+        if let Some(backlog) = self
+            .work
+            .backlog_worker()
+            .filter(|_| mode.is_some() && self.work.is_backlog_enabled())
+            && !is_finished(&done)
+            && !is_parked
+            && let Some(at) =
+                park_at_destinations(&backlog, event, after.clone(), &failed, done.clone()).await?
+        {
+            return Ok(WorkOutcome::Done { at, is_noted: true });
+        }
+        event.sequence = match self.work.guarded_place(event) {
+            Some(place) => place,
+            None => place(&for_all, event, after).await?,
+        };
+        if !is_finished(&done) {
+            let kept = self.work.keep(event).await?;
+            work::park(parking, &self.work.telemetry, &kept, failed, done).await?;
+        }
+        Ok(WorkOutcome::Parked)
+    }
+}
+
+/// Parks a dead letter for each of its destinations that is not in `done`, and sets its `sequence` to the lowest of its
+/// positions. Returns the new `done`, or `None` if the event has no route.
+async fn park_at_destinations<D: Deliver, P: Parking>(
+    backlog: &BacklogWorker<D, P>,
+    event: &mut Event,
+    after: Option<String>,
+    failed: &FailureRecord,
+    mut done: Vec<String>,
+) -> Result<Option<Vec<String>>, KeepError> {
+    let (message, routing, mut positions) =
+        (event.whole(), backlog.work.routing.load_full(), Vec::new());
+    let routed = Received::read_unresolved(&message)
+        .ok()
+        .and_then(|received| {
+            Some((
+                routing.filter(
+                    &received,
+                    (!event.is_large()).then_some(&InputCache::default()),
+                )?,
+                received,
+            ))
+        });
+    let Some((routed, received)) = &routed else {
+        return Ok(None);
+    };
+    backlog
+        .work
+        .telemetry
+        .filtered(received, &without(&routed.excluded, &done));
+    let letter = RoutedEvent {
+        routing: &routing,
+        received,
+        routed,
+    };
+    for name in without(&routed.selected, &done) {
+        let failed = FailureRecord {
+            destination: name.to_owned(),
+            ..failed.clone()
+        };
+        let mut new = letter.entry(
+            &*backlog.work.keep(event).await?,
+            name,
+            AddReason::Failed(failed.clone()),
+        );
+        if !new.is_guarded {
+            let entries = ParkedView::new(&*backlog.work.parking, ParkedScope::Destination(name));
+            new.position = place(&entries, event, after.clone()).await?;
+            new.entry.event.sequence.clone_from(&new.position);
+        }
+        let mut key = backlog
+            .runtime
+            .backlog
+            .key(BacklogId::new(event.group(), name), None);
+        done.push(name.to_owned());
+        key.refresh().await?;
+        key.add(&mut new, Some(&done)).await?;
+        work::report_parked(&backlog.work.telemetry, event, &failed);
+        backlog.notify_of(&key);
+        positions.push(new.position);
+    }
+    if let Some(lowest) = positions.into_iter().min() {
+        event.sequence = lowest;
+        backlog.work.telemetry.event("parked");
+    }
+    Ok(Some(done))
+}
+
+/// Returns a dead letter's position among the parked events of its key.
+///
+/// A dead letter's sequence number comes from the dead-letter queue, so it is comparable only with those of other dead
+/// letters. The position is therefore `A.B`, where `A` is the sequence number of the last parked event that the gateway
+/// received earlier, and `B` is the dead letter's sequence number.
+async fn place(
+    parked: &ParkedView<'_, impl Parking>,
+    letter: &Event,
+    after: Option<String>,
+) -> Result<String, ParkingError> {
+    let (mut before, received_at) = (after.clone(), letter.received_at());
+    let is_itself = |event: &Event| event.known_by() == letter.known_by();
+    let found = parked.find(letter.group(), after, |event| {
+        let is_later = (event.received_at(), &event.sequence) > (received_at, &letter.sequence);
+        if !is_later {
+            before = Some(event.sequence.clone());
+        }
+        is_later || is_itself(event)
+    });
+    if let Some(parked) = found.await?.filter(|parked| is_itself(&parked.event)) {
+        return Ok(parked.event.sequence);
+    }
+    let anchor = before.as_deref().and_then(|place| place.split('.').next());
+    Ok(format!("{}.{}", anchor.unwrap_or("0"), letter.sequence))
+}

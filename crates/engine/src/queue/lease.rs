@@ -1,0 +1,221 @@
+//! A lease on the messages of one ordering key that arrived in one pull. Heartbeats extend the lease until the messages
+//! are deleted or released.
+//!
+//! The lease is lost if the queue rejects a receipt handle, or if the visibility timeout expires before the queue
+//! confirms an extension.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use futures_util::future::try_join_all;
+use hookgate_delivery::broker::{Broker, BrokerError, MOST_HIDDEN, REST, Receipt};
+use hookgate_delivery::event::Event;
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
+use tokio_util::sync::CancellationToken;
+
+use crate::telemetry::Telemetry;
+use crate::work::WorkLease;
+
+/// The released log target.
+const LOG_TARGET: &str = "hookgate_consumer::engine::lease";
+
+/// A safety margin before [`MOST_HIDDEN`] is reached, because the queue measures that limit with its own clock.
+const MARGIN: Duration = Duration::from_secs(10);
+
+/// The timeout after which a heartbeat without a response is sent again.
+const SILENCE: Duration = Duration::from_secs(10);
+
+struct LeaseState {
+    /// The time at which the visibility timeout expires.
+    until: Instant,
+    /// The number of messages whose deletion has been requested.
+    finished: usize,
+    /// The number of messages whose deletion has been confirmed.
+    deleted: usize,
+}
+
+/// The receipt handles of one key's messages, in queue order, and the time until which they are valid.
+pub(super) struct Lease<B> {
+    broker: Arc<B>,
+    receipts: Vec<Receipt>,
+    visibility: Duration,
+    state: Mutex<LeaseState>,
+    /// Cancelled when the lease is lost or the worker stops.
+    over: CancellationToken,
+    telemetry: Arc<Telemetry>,
+}
+
+impl<B: Broker> Lease<B> {
+    pub fn new(
+        broker: Arc<B>,
+        receipts: Vec<Receipt>,
+        since: Instant,
+        visibility: Duration,
+        stop: &CancellationToken,
+        telemetry: Arc<Telemetry>,
+    ) -> Arc<Self> {
+        let state = LeaseState {
+            until: since + visibility,
+            finished: 0,
+            deleted: 0,
+        };
+        Arc::new(Self {
+            broker,
+            receipts,
+            visibility,
+            state: Mutex::new(state),
+            over: stop.child_token(),
+            telemetry,
+        })
+    }
+
+    fn state(&self) -> MutexGuard<'_, LeaseState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub fn is_held(&self) -> bool {
+        Instant::now() < self.state().until
+    }
+
+    fn lose(&self) {
+        self.state().until = Instant::now();
+        self.over.cancel();
+    }
+
+    /// Renews the lease if the pull took more than half of the visibility timeout, retrying for up to one visibility
+    /// timeout.
+    ///
+    /// A slow response may be a fresh result of a long poll, or it may have waited in the socket buffer while another
+    /// worker received the messages. Only the queue can tell the difference.
+    pub async fn confirm(&self) {
+        let now = Instant::now();
+        if self.state().until >= now + self.visibility / 2 {
+            return;
+        }
+        let deadline = now + self.visibility;
+        loop {
+            match self.heartbeat(self.visibility, deadline).await {
+                Ok(until) => {
+                    self.state().until = until;
+                    return;
+                }
+                Err(BrokerError::Unavailable(_)) if Instant::now() < deadline => {}
+                Err(_) => return self.lose(),
+            }
+        }
+    }
+
+    /// Renews the visibility timeout each time a third of it has passed, until the lease is lost.
+    pub async fn keep(self: Arc<Self>) {
+        let mut until = self.state().until;
+        let last = until - self.visibility + MOST_HIDDEN - MARGIN;
+        while until < last {
+            sleep_until(until - self.visibility * 2 / 3).await;
+            if !self.is_held() {
+                return self.lose();
+            }
+            let hidden = self.visibility.min(last - Instant::now());
+            match self.heartbeat(hidden, until).await {
+                Ok(extended) if self.is_held() => {
+                    until = extended;
+                    self.state().until = until;
+                }
+                Ok(_) | Err(BrokerError::Lost(_)) => return self.lose(),
+                Err(BrokerError::Unavailable(_)) => {}
+            }
+        }
+        sleep_until(until).await;
+        self.lose();
+    }
+
+    /// Makes one attempt to extend the visibility timeout and returns the new expiry time. Sleeps briefly before
+    /// returning a transient error.
+    async fn heartbeat(&self, hidden: Duration, deadline: Instant) -> Result<Instant, BrokerError> {
+        let now = Instant::now();
+        let answer = timeout_at(deadline.min(now + SILENCE), self.extend(hidden)).await;
+        let answer = answer.unwrap_or_else(|_| Err(BrokerError::Unavailable("no response".into())));
+        if let Err(BrokerError::Unavailable(error)) = &answer {
+            if let Some(line) = self.telemetry.queue_outage.failed("heartbeat") {
+                tracing::warn!(
+                    target: LOG_TARGET,
+                    error,
+                    left_out = line.left_out,
+                    "a message's visibility timeout could not be extended yet"
+                );
+            }
+            sleep_until(deadline.min(now + self.rest())).await;
+        }
+        answer.map(|()| now + hidden)
+    }
+
+    fn rest(&self) -> Duration {
+        REST.min(self.visibility / 10)
+    }
+
+    async fn extend(&self, hidden: Duration) -> Result<(), BrokerError> {
+        let deleted = self.state().deleted;
+        let each = (deleted..self.receipts.len()).map(|n| async move {
+            match self.broker.hide(&self.receipts[n], hidden).await {
+                // The message was deleted while the heartbeat was in flight.
+                Err(BrokerError::Lost(_)) if n < self.state().finished => Ok(()),
+                extended => extended,
+            }
+        });
+        try_join_all(each).await.map(drop)
+    }
+
+    /// Deletes the first remaining message, which belongs to `event`. Returns `false` if the lease is lost first.
+    pub async fn acknowledge(&self, event: &Event) -> bool {
+        let receipt = &self.receipts[self.state().deleted];
+        self.state().finished += 1;
+        while self.is_held() {
+            match self.broker.delete(receipt).await {
+                Ok(()) => {
+                    self.state().deleted += 1;
+                    return true;
+                }
+                Err(BrokerError::Lost(_)) => self.lose(),
+                Err(error) => {
+                    if let Some(line) = self.telemetry.queue_outage.failed("delete") {
+                        tracing::warn!(
+                            target: LOG_TARGET,
+                            %error, id = event.id(), left_out = line.left_out,
+                            "a message could not be deleted yet"
+                        );
+                    }
+                    sleep(self.rest()).await;
+                }
+            }
+        }
+        false
+    }
+
+    /// Releases the remaining messages to the queue, in order, by making them visible immediately.
+    pub async fn give_back(&self) {
+        if !self.is_held() {
+            return;
+        }
+        let deleted = self.state().deleted;
+        for receipt in &self.receipts[deleted..] {
+            if let Err(error) = self.broker.hide(receipt, Duration::ZERO).await {
+                tracing::debug!(target: LOG_TARGET, %error, "a message could not be released: it will be redelivered after its \
+                    visibility timeout");
+                return;
+            }
+        }
+    }
+}
+
+impl<B: Broker> WorkLease for Lease<B> {
+    fn over(&self) -> &CancellationToken {
+        &self.over
+    }
+
+    async fn lasts(&self) -> bool {
+        self.is_held() && !self.over.is_cancelled()
+    }
+
+    async fn retention(&self) -> Option<Duration> {
+        self.broker.retention_period().await
+    }
+}

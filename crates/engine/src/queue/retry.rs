@@ -1,0 +1,275 @@
+//! Redelivers the events of parked keys that are marked for retry. A limited number of keys are retried concurrently.
+//! Each key is retried in order and by only one worker.
+
+mod queues;
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use hookgate_delivery::broker::{Broker, REST};
+use hookgate_delivery::clock::wall_ms;
+use hookgate_delivery::destination::Deliver;
+use hookgate_delivery::parking::backlog::parked::ParkedScope;
+use hookgate_delivery::parking::backlog::record::{BacklogId, BacklogState, RetryRate};
+use hookgate_delivery::parking::view::ParkedView;
+use hookgate_delivery::parking::{KEYS_PAGE, KeyState, Parking, ParkingError, lease_duration};
+use hookgate_message::MAX_MESSAGE;
+use queues::RetryQueues;
+use tokio::sync::{Mutex, mpsc};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
+
+use super::Engine;
+use crate::telemetry::Telemetry;
+use crate::work::backlog::scheduler::DrainReason;
+use crate::work::rate::RateSchedule;
+use crate::work::unrouted::ParkingCauses;
+use crate::work::{WorkError, WorkLease};
+
+/// The released log target.
+const LOG_TARGET: &str = "hookgate_consumer::engine::retry";
+
+/// The interval for polling the parked keys of a store that has no backlog.
+const LOOK: Duration = Duration::from_millis(500);
+
+/// How long after reading an event it may be attempted without checking the parking store again.
+const FRESH: Duration = Duration::from_millis(100);
+
+impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
+    /// Retries parked keys until the worker stops.
+    pub(super) async fn retries(self: &Arc<Self>) {
+        // Each key that is being retried holds one event in memory.
+        let at_once = self
+            .limits
+            .max_in_flight
+            .min(self.limits.max_bytes / MAX_MESSAGE);
+        let (found, mut asked) = mpsc::channel(KEYS_PAGE);
+        let (mut queues, mut running, mut tasks) =
+            (RetryQueues::default(), HashMap::new(), JoinSet::new());
+        let shared = Arc::new(RateSchedule::default());
+        let start = async {
+            loop {
+                tokio::select! {
+                    biased;
+                    Some(ended) = tasks.join_next_with_id() => {
+                        let task = ended.map_or_else(|error| error.id(), |(id, ())| id);
+                        if let Some(id) = running.remove(&task) {
+                            queues.finish(&id);
+                        }
+                    }
+                    Some(id) = self.next_own_retry() => queues.push(id),
+                    Some(id) = asked.recv() => queues.push(id),
+                }
+                while let Some(id) = queues.pop(at_once) {
+                    let (engine, shared, key) = (Arc::clone(self), Arc::clone(&shared), id.clone());
+                    let task = tasks.spawn(async move {
+                        match engine
+                            .work
+                            .backlog_worker()
+                            .filter(|_| !key.destination.is_empty())
+                        {
+                            Some(backlog) => {
+                                Box::pin(backlog.drain_key(key, DrainReason::Retry(&shared))).await;
+                            }
+                            None => Box::pin(engine.retry(key.key, shared)).await,
+                        }
+                    });
+                    running.insert(task.id(), id);
+                }
+            }
+        };
+        let look = async {
+            let backlog = self.work.backlog.as_ref();
+            let mut causes = ParkingCauses::default();
+            loop {
+                if let Err(error) = self.look(&found, &mut causes).await {
+                    if let Some(line) = self.work.telemetry.parking_line("keys") {
+                        tracing::error!(target: LOG_TARGET, %error, left_out = line.left_out, "parked keys cannot be read");
+                    }
+                    sleep(REST).await;
+                }
+                sleep(backlog.map_or(LOOK, |runtime| runtime.backlog.store.poll_interval())).await;
+            }
+        };
+        let both = async {
+            self.settings_loaded().await;
+            tokio::join!(start, look)
+        };
+        self.work.stop.run_until_cancelled(both).await;
+        while tasks.join_next().await.is_some() {}
+    }
+
+    async fn next_own_retry(&self) -> Option<BacklogId> {
+        self.work
+            .backlog
+            .as_ref()?
+            .retries
+            .1
+            .lock()
+            .await
+            .recv()
+            .await
+    }
+
+    /// Waits until it is known whether the backlog is on, and which destinations are paused.
+    pub(super) async fn settings_loaded(&self) {
+        if let Some(runtime) = &self.work.backlog {
+            runtime.loaded.cancelled().await;
+        }
+    }
+
+    /// Scans all parked keys, sends those that can continue to `found`, and updates the parking metrics. The destination
+    /// is empty for a key that is parked for all destinations.
+    async fn look(
+        &self,
+        found: &mpsc::Sender<BacklogId>,
+        causes: &mut ParkingCauses,
+    ) -> Result<(), ParkingError> {
+        let parked = ParkedView::new(&*self.work.parking, ParkedScope::Everything);
+        let backlog = self.work.backlog_worker();
+        let backlog = backlog.as_ref();
+        let stopped = &Mutex::new(Vec::new());
+        let totals = parked.survey(|group, parts| async move {
+            match parts.for_all {
+                Some(key) if key.state == KeyState::Retry => {
+                    let _ = found.send(BacklogId::new(&group, "")).await;
+                }
+                Some(key) => stopped.lock().await.push((group, key.since)),
+                None => {}
+            }
+            for record in &parts.records {
+                if record.state == BacklogState::Retry
+                    || backlog.is_some_and(|backlog| backlog.may_resume(record, &parts.records))
+                {
+                    let _ = found.send(record.id.clone()).await;
+                }
+            }
+        });
+        self.work.telemetry.parked(totals.await?, wall_ms());
+        let stopped = std::mem::take(&mut *stopped.lock().await);
+        Box::pin(self.work.resume_unrouted(stopped, causes)).await
+    }
+
+    /// Retries a key's events in order, for as long as this worker holds the lease on the key.
+    async fn retry(self: Arc<Self>, group: String, shared: Arc<RateSchedule>) {
+        let own = RateSchedule::default();
+        while !self.work.stop.is_cancelled() {
+            match Box::pin(self.retry_first(&group, &own, &shared)).await {
+                Ok(true) => {}
+                Ok(false) => return,
+                Err(error @ WorkError::Stopping) => {
+                    return tracing::warn!(target: LOG_TARGET, %error, key = group, "the retry of a key stopped");
+                }
+                Err(WorkError::Parking(error)) => {
+                    if let Some(line) = self.work.telemetry.parking_line("retry") {
+                        tracing::warn!(target: LOG_TARGET, %error, key = group, left_out = line.left_out, "the retry of a key stopped");
+                    }
+                    return;
+                }
+            }
+        }
+    }
+
+    /// Retries a key's first event. Returns whether to continue with the next event.
+    async fn retry_first(
+        &self,
+        group: &str,
+        own: &RateSchedule,
+        shared: &RateSchedule,
+    ) -> Result<bool, WorkError> {
+        let (parking, since) = (&*self.work.parking, Instant::now());
+        let Some(key) = parking.take(group, wall_ms()).await? else {
+            return Ok(false);
+        };
+        let Some(first) = ParkedView::for_all(parking).first(group).await? else {
+            return Ok(false);
+        };
+        let taken = Arc::new(RetryLease {
+            parking: Arc::clone(&self.work.parking),
+            telemetry: Arc::clone(&self.work.telemetry),
+            group: group.to_owned(),
+            sequence: first.event.sequence.clone(),
+            since,
+            over: self.work.stop.child_token(),
+        });
+        let rate = RetryRate {
+            per_second: key.rate,
+            is_shared: key.shares_rate,
+        };
+        let again = async {
+            let line = if key.shares_rate { shared } else { own };
+            // A backlog applies the rate itself.
+            let paced = if self.work.is_backlog_enabled() {
+                0
+            } else {
+                key.rate
+            };
+            taken
+                .over
+                .run_until_cancelled(line.turn(paced))
+                .await
+                .ok_or(WorkError::Stopping)?;
+            self.work.again(first, rate, &taken).await
+        };
+        tokio::select! {
+            biased;
+            goes_on = again => goes_on,
+            never = taken.keep() => never,
+        }
+    }
+}
+
+/// A lease on the first event of a parked key. The lease is lost when the event is removed, the retry is stopped, or
+/// another worker takes over the key.
+struct RetryLease<P> {
+    parking: Arc<P>,
+    telemetry: Arc<Telemetry>,
+    group: String,
+    sequence: String,
+    since: Instant,
+    over: CancellationToken,
+}
+
+impl<P: Parking> RetryLease<P> {
+    /// Renews the lease, and cancels `over` if the lease has been lost. Returns `false` if the parking store fails.
+    async fn renew(&self) -> bool {
+        let first = match self.parking.take(&self.group, wall_ms()).await {
+            Ok(Some(_)) => ParkedView::for_all(&*self.parking).first(&self.group).await,
+            lost => lost.map(|_| None),
+        };
+        match &first {
+            Ok(Some(first)) if first.event.sequence == self.sequence => {}
+            Ok(_) => self.over.cancel(),
+            Err(error) => {
+                if let Some(line) = self.telemetry.parking_line("lease") {
+                    tracing::warn!(
+                        target: LOG_TARGET,
+                        %error, key = self.group, left_out = line.left_out,
+                        "the retry lease on a key could not be renewed yet"
+                    );
+                }
+            }
+        }
+        first.is_ok()
+    }
+
+    /// Renews the lease periodically, so that no other worker takes over the key during a long attempt.
+    async fn keep(&self) -> ! {
+        loop {
+            sleep(lease_duration() / 3).await;
+            self.renew().await;
+        }
+    }
+}
+
+impl<P: Parking> WorkLease for RetryLease<P> {
+    fn over(&self) -> &CancellationToken {
+        &self.over
+    }
+
+    async fn lasts(&self) -> bool {
+        (self.since.elapsed() < FRESH || self.renew().await) && !self.over.is_cancelled()
+    }
+}

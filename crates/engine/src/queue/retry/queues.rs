@@ -1,0 +1,54 @@
+//! Shares the capacity for retries between the destinations, so that a retry at one that is down or paused does not hold
+//! back the retries at others.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use hookgate_delivery::parking::backlog::record::BacklogId;
+
+/// The keys of one destination that are marked for retry.
+#[derive(Default)]
+struct DestinationKeys {
+    waiting: BTreeSet<String>,
+    running: BTreeSet<String>,
+}
+
+/// The keys that are marked for retry, by destination.
+#[derive(Default)]
+pub(super) struct RetryQueues(BTreeMap<String, DestinationKeys>);
+
+impl RetryQueues {
+    /// Adds a key, unless it is already waiting or running.
+    pub fn push(&mut self, id: BacklogId) {
+        let keys = self.0.entry(id.destination).or_default();
+        if !keys.running.contains(&id.key) {
+            keys.waiting.insert(id.key);
+        }
+    }
+
+    /// Returns the first waiting key of a destination that uses less than its share of `capacity`, and marks it as
+    /// running. Each destination's share is at least one key.
+    pub fn pop(&mut self, capacity: usize) -> Option<BacklogId> {
+        let share = (capacity / self.0.len().max(1)).max(1);
+        let mut free = self
+            .0
+            .iter_mut()
+            .filter(|(_, keys)| keys.running.len() < share);
+        free.find_map(|(destination, keys)| {
+            let key = keys.waiting.pop_first()?;
+            keys.running.insert(key.clone());
+            Some(BacklogId {
+                key,
+                destination: destination.clone(),
+            })
+        })
+    }
+
+    pub fn finish(&mut self, id: &BacklogId) {
+        if let Some(keys) = self.0.get_mut(&id.destination) {
+            keys.running.remove(&id.key);
+            if keys.running.is_empty() && keys.waiting.is_empty() {
+                self.0.remove(&id.destination);
+            }
+        }
+    }
+}

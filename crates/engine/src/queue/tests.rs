@@ -1,0 +1,498 @@
+mod backlog;
+mod log;
+mod outages;
+mod parked;
+mod rate_limits;
+mod troubles;
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard};
+
+use hookgate_delivery::backoff::Backoff;
+use hookgate_delivery::breaker::Breaker;
+use hookgate_delivery::broker::BrokerError;
+use hookgate_delivery::destination::Destination;
+use hookgate_delivery::destination::pace::Pace;
+use hookgate_delivery::event::Event;
+use hookgate_delivery::outcome::Failure;
+use hookgate_delivery::parking::ParkedTotals;
+use hookgate_delivery::parking::command::CommandKind;
+use hookgate_delivery::testing::{amount, asked, sample};
+use hookgate_delivery::{breaker, parking};
+use hookgate_message::Received;
+use hookgate_parking::file::FileParking;
+use tokio::sync::Notify;
+
+use super::*;
+use crate::routing::route::Route;
+use crate::telemetry::Telemetry;
+
+/// An in-memory FIFO queue. It returns no messages of a key that already has a message in flight.
+#[derive(Default)]
+struct FakeQueue {
+    state: Mutex<QueueState>,
+    changed: Notify,
+}
+
+#[derive(Default)]
+struct QueueState {
+    waiting: Vec<Event>,
+    in_flight: BTreeMap<String, Event>,
+    receipts: u32,
+    hidden: Vec<Duration>,
+    loses_receipts: bool,
+    /// Whether `hide` and `delete` calls fail.
+    is_down: bool,
+    /// The latency of `hide` calls.
+    latency: Duration,
+    /// The errors to return from the next `hide` or `delete` calls, keyed by receipt handle.
+    refusals: BTreeMap<&'static str, Vec<BrokerError>>,
+    most_in_flight: usize,
+    retention: Option<Duration>,
+}
+
+impl QueueState {
+    fn accept(&mut self, receipt: &str) -> Result<(), BrokerError> {
+        if self.loses_receipts {
+            return Err(BrokerError::Lost("over".into()));
+        }
+        if self.is_down {
+            return Err(BrokerError::Unavailable("down".into()));
+        }
+        let refusal = self.refusals.get_mut(receipt).and_then(Vec::pop);
+        refusal.map_or(Ok(()), Err)
+    }
+}
+
+#[derive(Clone, Default)]
+struct FakeBroker(Arc<FakeQueue>);
+
+impl FakeBroker {
+    fn state(&self) -> MutexGuard<'_, QueueState> {
+        self.0.state.lock().unwrap()
+    }
+
+    fn send(&self, event: Event) {
+        self.state().waiting.push(event);
+        self.0.changed.notify_waiters();
+    }
+
+    fn is_empty(&self) -> bool {
+        let state = self.state();
+        state.waiting.is_empty() && state.in_flight.is_empty()
+    }
+}
+
+impl Broker for FakeBroker {
+    async fn pull(&self, max: usize) -> Result<Vec<Pulled>, BrokerError> {
+        loop {
+            let mut changed = std::pin::pin!(self.0.changed.notified());
+            changed.as_mut().enable();
+            let mut pulled = Vec::new();
+            {
+                let mut state = self.state();
+                let busy: Vec<String> = state
+                    .in_flight
+                    .values()
+                    .map(|e| e.group().to_owned())
+                    .collect();
+                let all = std::mem::take(&mut state.waiting);
+                for event in all {
+                    if pulled.len() == max.min(10)
+                        || busy.iter().any(|group| group == event.group())
+                    {
+                        state.waiting.push(event);
+                        continue;
+                    }
+                    state.receipts += 1;
+                    let receipt = state.receipts.to_string();
+                    state.in_flight.insert(receipt.clone(), event.clone());
+                    pulled.push(Pulled { event, receipt });
+                }
+                state.most_in_flight = state.most_in_flight.max(state.in_flight.len());
+            }
+            if !pulled.is_empty() {
+                return Ok(pulled);
+            }
+            changed.await;
+        }
+    }
+
+    async fn hide(&self, receipt: &str, hidden: Duration) -> Result<(), BrokerError> {
+        let latency = self.state().latency;
+        sleep(latency).await;
+        let mut state = self.state();
+        state.hidden.push(hidden);
+        state.accept(receipt)?;
+        if hidden.is_zero()
+            && let Some(event) = state.in_flight.remove(receipt)
+        {
+            state.waiting.push(event);
+            state.waiting.sort_by(|a, b| a.sequence.cmp(&b.sequence));
+            drop(state);
+            self.0.changed.notify_waiters();
+        }
+        Ok(())
+    }
+
+    async fn retention_period(&self) -> Option<Duration> {
+        self.state().retention
+    }
+
+    async fn delete(&self, receipt: &str) -> Result<(), BrokerError> {
+        let mut state = self.state();
+        state.accept(receipt)?;
+        let deleted = state.in_flight.remove(receipt);
+        drop(state);
+        self.0.changed.notify_waiters();
+        deleted.map(drop).ok_or(BrokerError::Lost("gone".into()))
+    }
+}
+
+/// A destination that records the delivered events and fails as configured by the test.
+#[derive(Clone, Default)]
+struct Effects {
+    seen: Arc<Mutex<Vec<String>>>,
+    at_work: Arc<Mutex<(usize, usize)>>,
+    /// For each event id, the failure to return and how many more times to return it.
+    failures: Arc<Mutex<BTreeMap<String, (Failure, u32)>>>,
+    slow: Duration,
+    pace: Option<Arc<Pace>>,
+    guards_sequence: bool,
+}
+
+impl Effects {
+    fn seen(&self) -> Vec<String> {
+        self.seen.lock().unwrap().clone()
+    }
+
+    fn fail(&self, id: &str, failure: Failure, times: u32) {
+        let mut failures = self.failures.lock().unwrap();
+        failures.insert(id.to_owned(), (failure, times));
+    }
+
+    fn heal(&self) {
+        self.failures.lock().unwrap().clear();
+    }
+}
+
+impl Deliver for Effects {
+    fn guards_sequence(&self) -> bool {
+        self.guards_sequence
+    }
+
+    fn pace(&self) -> Option<&Pace> {
+        self.pace.as_deref()
+    }
+
+    async fn deliver(&self, event: &Received<'_>) -> Result<(), Failure> {
+        {
+            let mut at_work = self.at_work.lock().unwrap();
+            at_work.0 += 1;
+            at_work.1 = at_work.1.max(at_work.0);
+        }
+        assert!(event.id != "panic", "a bug");
+        sleep(self.slow).await;
+        self.at_work.lock().unwrap().0 -= 1;
+        if let Some((failure, left)) = self.failures.lock().unwrap().get_mut(event.id)
+            && *left > 0
+        {
+            *left -= 1;
+            return Err(failure.clone());
+        }
+        self.seen.lock().unwrap().push(event.id.to_owned());
+        Ok(())
+    }
+}
+
+struct TestEngine {
+    queue: FakeBroker,
+    dead: FakeBroker,
+    effects: Effects,
+    parking: Arc<FileParking>,
+    stop: CancellationToken,
+    limits: Limits,
+    names: Vec<&'static str>,
+    /// False to run as with a store that has no backlog.
+    has_backlog: bool,
+    directory: tempfile::TempDir,
+}
+
+impl TestEngine {
+    fn new() -> Self {
+        let directory = tempfile::tempdir().unwrap();
+        Self {
+            queue: FakeBroker::default(),
+            dead: FakeBroker::default(),
+            effects: Effects {
+                slow: Duration::from_millis(10),
+                ..Effects::default()
+            },
+            parking: Arc::new(FileParking::open(directory.path()).unwrap()),
+            stop: CancellationToken::new(),
+            limits: Limits {
+                max_in_flight: 50,
+                max_bytes: 64 << 20,
+                visibility: Duration::from_secs(60),
+                drain: Duration::from_secs(30),
+            },
+            names: vec!["orders"],
+            has_backlog: true,
+            directory,
+        }
+    }
+
+    fn engine(&self) -> Arc<Engine<FakeBroker, Effects, FileParking>> {
+        let destination = || Destination {
+            call: self.effects.clone(),
+            breaker: Breaker::new(breaker::Limits {
+                failures: 3,
+                rest: Duration::from_secs(5),
+            }),
+        };
+        let work = Work {
+            destinations: self
+                .names
+                .iter()
+                .map(|name| ((*name).to_owned(), destination()))
+                .collect(),
+            routes: vec![Route {
+                tenant: "*".into(),
+                source: "*".into(),
+                kind: "*".into(),
+                to: self.names.iter().map(|name| (*name).to_owned()).collect(),
+            }],
+            parking: Arc::clone(&self.parking),
+            backoff: Backoff {
+                attempts: 3,
+                first: Duration::from_millis(10),
+                most: Duration::from_millis(50),
+            },
+            telemetry: Arc::<Telemetry>::default(),
+            stop: self.stop.clone(),
+        };
+        let mut work = Processor::new(work, &self.limits);
+        work.backlog.take_if(|_| !self.has_backlog);
+        Engine::with_processor(
+            self.queue.clone(),
+            Some(self.dead.clone()),
+            Arc::new(work),
+            self.limits.clone(),
+        )
+    }
+
+    /// Runs the engine until `holds` returns true, then stops the engine.
+    async fn until(&self, holds: impl AsyncFn() -> bool) {
+        let engine = self.engine();
+        let running = tokio::spawn(async move { engine.run().await });
+        let deadline = timeout(Duration::from_secs(20), async {
+            while !holds().await {
+                sleep(Duration::from_millis(5)).await;
+            }
+        });
+        let came = deadline.await.is_ok();
+        self.stop.cancel();
+        running.await.unwrap();
+        assert!(came, "seen: {:?}", self.effects.seen());
+    }
+
+    async fn amount(&self) -> ParkedTotals {
+        amount(&*self.parking).await
+    }
+
+    /// Returns the ids of the delivered events of one key.
+    fn of(&self, key: &str) -> Vec<String> {
+        let seen = self.effects.seen().into_iter();
+        seen.filter(|id| id.starts_with(key)).collect()
+    }
+}
+
+fn numbered(key: &str, count: usize) -> Vec<String> {
+    (0..count).map(|n| format!("{key}{n}")).collect()
+}
+
+#[tokio::test]
+async fn keys_go_side_by_side_and_each_in_order() {
+    let rig = TestEngine::new();
+    for n in 0..5 {
+        for (k, key) in ["a", "b", "c"].into_iter().enumerate() {
+            rig.queue
+                .send(sample(key, &format!("{key}{n}"), 3 * n + k as u64));
+        }
+    }
+    rig.until(async || rig.queue.is_empty()).await;
+    for key in ["a", "b", "c"] {
+        assert_eq!(rig.of(key), numbered(key, 5));
+    }
+    assert_eq!(
+        rig.effects.at_work.lock().unwrap().1,
+        3,
+        "one of each key at once"
+    );
+}
+
+#[tokio::test]
+async fn a_poison_event_parks_its_key_and_a_retry_brings_it_in_order() {
+    let rig = TestEngine::new();
+    rig.effects
+        .fail("a1", Failure::Permanent("404".into()), u32::MAX);
+    for n in 0..4 {
+        rig.queue.send(sample("a", &format!("a{n}"), 2 * n));
+        rig.queue.send(sample("b", &format!("b{n}"), 2 * n + 1));
+    }
+    rig.until(async || rig.queue.is_empty()).await;
+    assert_eq!(
+        (rig.of("a"), rig.of("b")),
+        (numbered("a", 1), numbered("b", 4))
+    );
+    assert_eq!(rig.amount().await.events, 3);
+
+    rig.effects.heal();
+    asked(&*rig.parking, CommandKind::Retry, None).await;
+    let rig = TestEngine {
+        stop: CancellationToken::new(),
+        ..rig
+    };
+    // An event that arrives during the retry is delivered after the parked events.
+    rig.queue.send(sample("a", "a4", 20));
+    rig.until(async || rig.of("a").len() == 5 && rig.queue.is_empty())
+        .await;
+    assert_eq!(rig.of("a"), numbered("a", 5));
+    assert_eq!(rig.amount().await.keys, 0);
+}
+
+#[tokio::test]
+async fn what_passes_is_tried_again_and_what_does_not_is_parked_with_its_attempts() {
+    let rig = TestEngine::new();
+    rig.effects.fail("a0", Failure::transient("503"), 2);
+    rig.effects
+        .fail("b0", Failure::OutOfOrder("b-1".into()), u32::MAX);
+    rig.queue.send(sample("a", "a0", 1));
+    rig.queue.send(sample("b", "b0", 2));
+    rig.until(async || rig.queue.is_empty()).await;
+    assert_eq!(rig.effects.seen(), ["a0"]);
+    let failed = parking::first(&*rig.parking, "b").await;
+    let failed = failed.unwrap().unwrap().failed.unwrap();
+    assert_eq!(
+        (failed.attempts, failed.destination.as_str()),
+        (3, "orders")
+    );
+    assert!(failed.error.contains("b-1"), "{}", failed.error);
+}
+
+#[tokio::test]
+async fn what_is_here_is_bounded_by_count_and_bytes() {
+    let mut rig = TestEngine::new();
+    rig.limits.max_in_flight = 7;
+    for n in 0..100 {
+        rig.queue
+            .send(sample(&format!("k{n}"), &format!("k{n}"), n));
+    }
+    rig.until(async || rig.queue.is_empty()).await;
+    assert_eq!(rig.effects.seen().len(), 100);
+    assert!(rig.queue.state().most_in_flight <= 7);
+
+    let mut rig = TestEngine::new();
+    rig.limits.max_bytes = 1;
+    for n in 0..30 {
+        rig.queue
+            .send(sample(&format!("k{n}"), &format!("k{n}"), n));
+    }
+    rig.until(async || rig.queue.is_empty()).await;
+    assert_eq!(rig.queue.state().most_in_flight, 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn receipts_are_extended_while_an_event_is_at_work() {
+    let mut rig = TestEngine::new();
+    rig.limits.visibility = Duration::from_millis(90);
+    rig.effects.slow = Duration::from_millis(300);
+    rig.queue.send(sample("a", "a0", 1));
+    rig.until(async || rig.queue.is_empty()).await;
+    let hidden = rig.queue.state().hidden.len();
+    assert!(hidden >= 2, "{hidden} heartbeats in 300 ms");
+}
+
+#[tokio::test]
+async fn an_event_whose_receipt_was_lost_has_no_second_effect() {
+    let rig = TestEngine::new();
+    rig.queue.state().loses_receipts = true;
+    rig.queue.send(sample("a", "a0", 1));
+    rig.until(async || rig.effects.seen().len() == 1).await;
+    assert!(!rig.queue.is_empty(), "it was not acknowledged");
+    // Simulate redelivery after the visibility timeout expires.
+    let again: Vec<Event> = std::mem::take(&mut rig.queue.state().in_flight)
+        .into_values()
+        .collect();
+    rig.queue.state().loses_receipts = false;
+    for event in again {
+        rig.queue.send(event);
+    }
+    let rig = TestEngine {
+        stop: CancellationToken::new(),
+        ..rig
+    };
+    rig.until(async || rig.queue.is_empty()).await;
+    assert_eq!(rig.effects.seen(), ["a0"]);
+}
+
+#[tokio::test]
+async fn an_event_is_acknowledged_when_all_of_its_destinations_are_done() {
+    let mut rig = TestEngine::new();
+    rig.names = vec!["first", "second"];
+    rig.queue.send(sample("a", "a0", 1));
+    rig.until(async || rig.queue.is_empty()).await;
+    assert_eq!(rig.effects.seen(), ["a0", "a0"], "once at each");
+    assert!(rig.parking.done("effect of a0").await.unwrap().is_empty());
+}
+
+#[tokio::test]
+async fn a_stop_gives_back_what_waits_and_nothing_is_lost() {
+    let mut rig = TestEngine::new();
+    rig.effects.slow = Duration::from_millis(50);
+    rig.limits.max_in_flight = 5;
+    for n in 0..5 {
+        rig.queue.send(sample("a", &format!("a{n}"), n));
+    }
+    rig.until(async || !rig.effects.seen().is_empty()).await;
+    let done = rig.effects.seen().len();
+    assert!(done < 5, "{done}");
+    assert_eq!(rig.queue.state().waiting.len() + done, 5);
+    let rig = TestEngine {
+        stop: CancellationToken::new(),
+        ..rig
+    };
+    rig.until(async || rig.queue.is_empty()).await;
+    assert_eq!(rig.effects.seen(), numbered("a", 5));
+}
+
+/// The receipt handle expires before the parked event's message is deleted, so the queue redelivers the message after
+/// an operator has retried the event.
+#[tokio::test]
+async fn a_parked_event_whose_message_comes_again_after_its_retry_has_no_second_effect() {
+    let mut rig = TestEngine::new();
+    rig.queue.state().loses_receipts = true;
+    rig.effects.fail("a1", Failure::Permanent("422".into()), 1);
+    rig.queue.send(sample("a", "a1", 1));
+    rig.until(async || rig.amount().await.events == 1).await;
+
+    rig.stop = CancellationToken::new();
+    asked(&*rig.parking, CommandKind::Retry, None).await;
+    rig.until(async || rig.amount().await.events == 0).await;
+    assert_eq!(rig.effects.seen(), ["a1"]);
+
+    rig.stop = CancellationToken::new();
+    {
+        let mut state = rig.queue.state();
+        state.loses_receipts = false;
+        let again = std::mem::take(&mut state.in_flight);
+        state.waiting.extend(again.into_values());
+    }
+    rig.until(async || rig.queue.is_empty()).await;
+    assert_eq!(rig.effects.seen(), ["a1"], "its message came again");
+    let known_by = sample("a", "a1", 1).known_by().to_owned();
+    assert!(
+        rig.parking.done(&known_by).await.unwrap().is_empty(),
+        "it is remembered for ever"
+    );
+}

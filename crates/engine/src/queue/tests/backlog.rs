@@ -1,0 +1,395 @@
+//! Tests when events move to the backlog and how it drains, using a paused clock.
+
+mod damage;
+mod routes;
+mod unmatched;
+
+use hookgate_delivery::clock::wall_ms;
+use hookgate_delivery::parking::backlog::settings::ENABLED;
+
+use super::troubles::seconds;
+use super::*;
+use crate::routing::Routing;
+use crate::routing::route::unmatched::Unmatched;
+
+const fn ms(count: u64) -> Duration {
+    Duration::from_millis(count)
+}
+
+/// Destinations with their own behavior. An event goes to those that its tenant's name lists, separated by `+`.
+struct Fleet {
+    rig: TestEngine,
+    destinations: BTreeMap<String, Effects>,
+    sequence: std::cell::Cell<u64>,
+    /// The routes with which the worker starts, instead of those by tenant.
+    first_routes: Option<Vec<Route>>,
+    unmatched: Unmatched,
+}
+
+impl Fleet {
+    /// Each destination is given with its latency, and allows 32 concurrent attempts.
+    fn new(destinations: impl IntoIterator<Item = (impl Into<String>, Duration)>) -> Self {
+        let effects = |slow| Effects {
+            slow,
+            pace: Some(Arc::new(Pace::new(32, 0))),
+            ..Effects::default()
+        };
+        let mut rig = TestEngine::new();
+        rig.limits = Limits::default();
+        Self {
+            rig,
+            destinations: destinations
+                .into_iter()
+                .map(|(name, slow)| (name.into(), effects(slow)))
+                .collect(),
+            sequence: 0.into(),
+            first_routes: None,
+            unmatched: Unmatched::Park,
+        }
+    }
+
+    fn send(&self, tenant: &str, key: &str, id: &str) {
+        let event = sample(key, id, self.sequence.replace(self.sequence.get() + 1));
+        self.rig.queue.send(
+            event
+                .with("/acme/", &format!("/{tenant}/"))
+                .received(wall_ms()),
+        );
+    }
+
+    fn seen(&self, name: &str) -> Vec<String> {
+        self.destinations[name].seen()
+    }
+
+    async fn during(&self, story: impl AsyncFnOnce(&Processor<Effects, FileParking>)) {
+        let engine = self.rig.engine();
+        let route = |tenant: &str| Route {
+            tenant: tenant.into(),
+            to: tenant.split('+').map(str::to_owned).collect(),
+            ..Route::all_to("")
+        };
+        let tenants = self.destinations.keys().map(String::as_str).chain(["a+b"]);
+        let routes = self.first_routes.clone();
+        let routing = self.routing(routes.unwrap_or_else(|| tenants.map(route).collect()));
+        engine.work.routing.store(Arc::new(routing));
+        tokio::join!(engine.run(), async {
+            story(&engine.work).await;
+            self.rig.stop.cancel();
+        });
+    }
+
+    fn reload(&self, work: &Processor<Effects, FileParking>, routes: Vec<Route>) {
+        work.reload(self.routing(routes));
+    }
+
+    fn routing(&self, routes: Vec<Route>) -> Routing<Effects> {
+        let destination = |(name, call): (&String, &Effects)| {
+            let breaker = Breaker::new(breaker::Limits {
+                failures: 3,
+                rest: seconds(5),
+            });
+            (
+                name.clone(),
+                Destination {
+                    call: call.clone(),
+                    breaker,
+                },
+            )
+        };
+        let destinations = self.destinations.iter().map(destination).collect();
+        let mut index = crate::routing::route::RouteIndex::new(routes);
+        index.unmatched.default = self.unmatched;
+        Routing::new(destinations, BTreeMap::new(), index, Backoff::default())
+    }
+
+    /// Makes a destination fail for these events until it is healed.
+    fn fail(&self, name: &str, ids: &[&str]) {
+        for id in ids {
+            self.destinations[name].fail(id, Failure::unavailable("down"), u32::MAX);
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_destination_that_is_slow_or_down_delays_another_by_less_than_a_second() {
+    for (latency, is_down) in [(seconds(10), false), (ms(150), false), (ms(1), true)] {
+        let fleet = Fleet::new([("a", latency), ("b", ms(1))]);
+        for n in 0..400 {
+            fleet.send("a", &format!("a{}", n % 200), &format!("a{n}"));
+            if is_down {
+                fleet.destinations["a"].fail(
+                    &format!("a{n}"),
+                    Failure::unavailable("down"),
+                    u32::MAX,
+                );
+            }
+        }
+        fleet.send("b", "b", "b0");
+        fleet
+            .during(async |work| {
+                sleep(seconds(1)).await;
+                assert_eq!(fleet.seen("b"), ["b0"], "{latency:?}");
+                assert!(
+                    fleet.rig.queue.is_empty() && work.telemetry.encode().contains("in_flight 0\n")
+                );
+                fleet.destinations["a"].heal();
+                sleep(seconds(140)).await;
+            })
+            .await;
+        let seen = fleet.seen("a");
+        let place = |n: usize| seen.iter().position(|id| *id == format!("a{n}")).unwrap();
+        assert!(
+            seen.len() == 400 && (0..200).all(|n| place(n) < place(n + 200)),
+            "{latency:?}"
+        );
+        assert_eq!(fleet.destinations["a"].at_work.lock().unwrap().1, 32);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_burst_for_a_silent_destination_makes_room_at_the_first_check_while_another_is_busy() {
+    let fleet = Fleet::new([("a", Duration::from_hours(1)), ("b", ms(1))]);
+    fleet.send("b", "b0", "b0");
+    for id in numbered("a", 300) {
+        fleet.send("a", &id, &id);
+    }
+    fleet.send("b", "b1", "b1");
+    fleet
+        .during(async |_| {
+            sleep(ms(50)).await;
+            assert_eq!(fleet.seen("b"), numbered("b", 2));
+        })
+        .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn many_destinations_that_each_hold_little_make_room_when_the_worker_is_full() {
+    for is_down in [false, true] {
+        let (names, latency) = (
+            numbered("a", 100),
+            if is_down { ms(1) } else { seconds(20) },
+        );
+        let failing = names.iter().map(|name| (name.as_str(), latency));
+        let fleet = Fleet::new(failing.chain([("b", ms(1))]));
+        for (round, name) in (0..2).flat_map(|round| names.iter().map(move |name| (round, name))) {
+            let id = format!("{name}-{round}");
+            if is_down {
+                fleet.fail(name, &[&id]);
+            }
+            fleet.send(name, &id, &id);
+        }
+        fleet.send("b", "b", "b0");
+        fleet
+            .during(async |_| {
+                sleep(ms(700)).await;
+                assert_eq!(fleet.seen("b"), ["b0"], "{is_down}");
+            })
+            .await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_destinations_of_one_event_do_not_wait_for_each_other() {
+    let fleet = Fleet::new([("a", seconds(20)), ("b", ms(1))]);
+    for id in numbered("e", 5) {
+        fleet.send("a+b", "e", &id);
+    }
+    fleet
+        .during(async |_| {
+            sleep(seconds(2)).await;
+            assert_eq!(
+                (fleet.seen("a").len(), fleet.seen("b")),
+                (0, numbered("e", 5))
+            );
+            sleep(seconds(100)).await;
+        })
+        .await;
+    // The attempt that outlasted its message, and its first lease, was neither repeated nor overlapped.
+    assert_eq!(
+        (
+            fleet.seen("a"),
+            fleet.destinations["a"].at_work.lock().unwrap().1
+        ),
+        (numbered("e", 5), 1)
+    );
+    assert!(
+        fleet
+            .rig
+            .parking
+            .done("effect of e0")
+            .await
+            .unwrap()
+            .is_empty()
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn healthy_destinations_and_a_slow_one_that_is_alone_use_no_backlog() {
+    for destinations in [vec![("a", ms(20)), ("b", ms(20))], vec![("a", seconds(2))]] {
+        let fleet = Fleet::new(destinations);
+        for n in 0..300 {
+            fleet.send("a", &format!("a{n}"), &format!("a{n}"));
+        }
+        fleet
+            .during(async |work| {
+                sleep(seconds(30)).await;
+                let metrics = work.telemetry.encode();
+                assert!(
+                    metrics.contains("outcome=\"done\"} 300\n") && !metrics.contains("backlogged"),
+                    "{metrics}"
+                );
+            })
+            .await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn destinations_that_never_answer_leave_room_for_a_backlog_that_drains() {
+    let silent = (0..20).map(|n| (format!("s{n}"), Duration::from_hours(1)));
+    let fleet = Fleet::new(silent.chain([("a".to_owned(), ms(1))]));
+    for n in 0..800 {
+        fleet.send(&format!("s{}", n % 20), &format!("s{n}"), &format!("s{n}"));
+    }
+    let later = Failure::Transient {
+        reason: "later".into(),
+        after: Some(seconds(3)),
+    };
+    fleet.destinations["a"].fail("a0", later, 1);
+    for id in numbered("a", 30) {
+        fleet.send("a", "a", &id);
+    }
+    fleet.during(async |_| sleep(seconds(8)).await).await;
+    assert_eq!(fleet.seen("a"), numbered("a", 30));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_unusable_store_leaves_events_in_the_queue() {
+    let fleet = Fleet::new([("a", ms(1)), ("b", ms(1))]);
+    let [file, away] = ["parking.redb", "away"].map(|name| fleet.rig.directory.path().join(name));
+    std::fs::rename(&file, &away).unwrap();
+    fleet.destinations["a"].fail("a0", Failure::unavailable("down"), u32::MAX);
+    for id in numbered("a", 3) {
+        fleet.send("a", "a", &id);
+    }
+    fleet
+        .during(async |_| {
+            sleep(seconds(45)).await;
+            assert_eq!(fleet.rig.queue.state().in_flight.len(), 3);
+            std::fs::rename(&away, &file).unwrap();
+            fleet.destinations["a"].heal();
+            sleep(seconds(20)).await;
+        })
+        .await;
+    assert!(fleet.rig.queue.is_empty());
+    assert_eq!(fleet.seen("a"), numbered("a", 3));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_event_stays_in_the_queue_if_the_backlog_is_turned_off_during_its_attempt() {
+    let fleet = Fleet::new([("a", ms(800)), ("b", ms(1))]);
+    let later = Failure::Transient {
+        reason: "later".into(),
+        after: Some(seconds(20)),
+    };
+    fleet.destinations["a"].fail("a0", later, 2);
+    fleet.send("a", "a", "a0");
+    let store = fleet.rig.parking.backlog().unwrap().0;
+    fleet
+        .during(async |_| {
+            sleep(ms(100)).await;
+            store.put_setting(ENABLED, "false").await.unwrap();
+            sleep(seconds(5)).await;
+            assert!(
+                store.overview().await.unwrap().totals.is_empty() && !fleet.rig.queue.is_empty()
+            );
+            sleep(seconds(120)).await;
+        })
+        .await;
+    assert!(fleet.rig.queue.is_empty() && fleet.seen("a") == ["a0"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_redelivered_message_does_not_repeat_an_entry_that_has_drained() {
+    let mut fleet = Fleet::new([("a", ms(1)), ("b", ms(1))]);
+    let later = Failure::Transient {
+        reason: "later".into(),
+        after: Some(seconds(2)),
+    };
+    fleet.destinations["a"].fail("a0", later, 1);
+    fleet.send("a", "a", "a0");
+    fleet.rig.queue.state().loses_receipts = true;
+    fleet.during(async |_| sleep(seconds(5)).await).await;
+    assert_eq!(fleet.seen("a"), ["a0"]);
+    (fleet.rig.queue.state().loses_receipts, fleet.rig.stop) = (false, CancellationToken::new());
+    fleet.rig.queue.expire();
+    fleet.during(async |_| sleep(seconds(5)).await).await;
+    assert!(fleet.rig.queue.is_empty() && fleet.seen("a") == ["a0"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_dead_letter_takes_its_place_in_a_backlog_and_parks_the_key_when_its_turn_comes() {
+    let fleet = Fleet::new([("a", ms(1)), ("b", ms(1))]);
+    fleet.destinations["a"].fail("a0", Failure::unavailable("down"), u32::MAX);
+    let event = |n, sequence| {
+        sample("a", &format!("a{n}"), sequence)
+            .with("/acme/", "/a/")
+            .received(n)
+    };
+    for n in [0, 2] {
+        fleet.rig.queue.send(event(n, 100 + n));
+    }
+    fleet
+        .during(async |_| {
+            sleep(seconds(2)).await;
+            fleet.rig.dead.send(event(1, 7));
+            sleep(seconds(2)).await;
+            fleet.destinations["a"].heal();
+            sleep(seconds(20)).await;
+            assert_eq!(
+                (fleet.seen("a"), fleet.rig.amount().await.events),
+                (numbered("a", 1), 2)
+            );
+            asked(&*fleet.rig.parking, CommandKind::Retry, None).await;
+            sleep(seconds(2)).await;
+        })
+        .await;
+    assert_eq!(fleet.seen("a"), numbered("a", 3));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_engine_whose_future_is_dropped_stops_draining_and_can_run_again() {
+    let rig = TestEngine::filled(1, 2);
+    let later = Failure::Transient {
+        reason: "later".into(),
+        after: Some(seconds(5)),
+    };
+    rig.effects.fail("0.0", later, 1);
+    let engine = rig.engine();
+    timeout(seconds(2), engine.run()).await.unwrap_err();
+    sleep(seconds(20)).await;
+    assert!(rig.queue.is_empty() && rig.effects.seen().is_empty());
+    timeout(seconds(10), engine.run()).await.unwrap_err();
+    assert_eq!(rig.effects.seen(), ["0.0", "0.1"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn moving_to_the_backlog_does_not_renew_the_quick_retries_of_a_conflict() {
+    let fleet = Fleet::new([("a", ms(100))]);
+    fleet.destinations["a"].fail("e0", Failure::Conflict("changed".into()), 1000);
+    fleet.send("a", "e", "e0");
+    fleet
+        .during(async |work| {
+            sleep(seconds(600)).await;
+            assert!(
+                work.telemetry
+                    .encode()
+                    .contains("outcome=\"backlogged\"} 1")
+            );
+        })
+        .await;
+    let made = 1000 - fleet.destinations["a"].failures.lock().unwrap()["e0"].1;
+    assert_eq!(
+        made,
+        hookgate_delivery::backoff::CONFLICTS.attempts + Backoff::default().attempts
+    );
+}

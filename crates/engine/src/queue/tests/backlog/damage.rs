@@ -1,0 +1,40 @@
+//! Tests events that are damaged while they are in the parking store.
+
+use hookgate_delivery::parking::damaged::DAMAGED;
+
+use super::*;
+
+#[tokio::test(start_paused = true)]
+async fn a_damaged_event_parks_its_key_until_it_is_skipped() {
+    for (has_backlog, original) in [
+        (true, "body of e1"),
+        (true, r#"effect of e1"}"#),
+        (false, "body of e1"),
+        (false, r#"effect of e1"}"#),
+    ] {
+        let mut fleet = Fleet::new([("a", ms(1))]);
+        fleet.rig.has_backlog = has_backlog;
+        fleet.destinations["a"].fail("e0", Failure::Permanent("no".into()), 1);
+        for id in ["e0", "e1", "e2"] {
+            fleet.send("a", "e", id);
+        }
+        let parking = &*fleet.rig.parking;
+        fleet
+            .during(async |_| {
+                sleep(seconds(5)).await;
+                parking.damage(original);
+                for _ in 0..2 {
+                    asked(parking, CommandKind::Retry, None).await;
+                    sleep(seconds(10)).await;
+                    assert_eq!(fleet.seen("a"), ["e0"], "{has_backlog}, {original}");
+                    let first = parking.events("e", None, 1).await.unwrap().remove(0);
+                    assert_eq!(first.failed.unwrap().error, DAMAGED);
+                }
+                asked(parking, CommandKind::Skip, Some("e")).await;
+                sleep(seconds(10)).await;
+            })
+            .await;
+        assert_eq!(fleet.seen("a"), ["e0", "e2"]);
+        assert_eq!(fleet.rig.amount().await.events, 0);
+    }
+}

@@ -1,0 +1,163 @@
+//! Tests routes that are deleted while an event waits in a worker without a backlog.
+
+use super::*;
+use crate::routing::ActiveDestinations;
+use crate::routing::route::RouteIndex;
+use crate::routing::tenant::{TenantMode, TenantRouting};
+use crate::work::unrouted::ParkingCauses;
+
+fn set_mode(work: &Processor<Effects, FileParking>, mode: TenantMode) {
+    work.refresh
+        .get_or_init(|| Box::new(|_| Box::pin(async { true })));
+    let tenant = TenantRouting::new(
+        1,
+        mode,
+        ActiveDestinations::default(),
+        RouteIndex::default(),
+    );
+    work.replace_tenant("a+b", Some(tenant));
+}
+
+/// Sends two events of one key to `a` and `b`. While the first waits for `a`, takes `steps`: routes, `retry`, `none` for no
+/// routes, `drop` for `to = []`, or `returns` for routes that last only until the key is marked for retry.
+/// `enable` turns the backlog on, `pause` and `resume` concern the tenant, `reject` makes `b` fail once, and `fail` stops `c`.
+/// `restart` starts another worker with the routes that follow. Destinations recover after the last worker's first step.
+/// Returns the events of `a`, `b` and `c`, and the number of parked events.
+async fn outcome(steps: &str) -> ([String; 3], u64) {
+    let names = ["a", "b", "c"];
+    let mut fleet = Fleet::new(names.map(|name| (name, ms(1))));
+    fleet.rig.has_backlog = steps.contains("enable");
+    let store = fleet.rig.parking.backlog().unwrap().0;
+    store.put_setting(ENABLED, "false").await.unwrap();
+    fleet.fail("a", &["e0"]);
+    for id in numbered("e", 2) {
+        fleet.send("a+b", "e", &id);
+    }
+    let runs: Vec<_> = steps.split("restart").collect();
+    for (index, run) in runs.iter().enumerate() {
+        let mut steps = run.split_whitespace();
+        let is_last = index + 1 == runs.len();
+        if index > 0 {
+            fleet.rig.queue.state().waiting[0].receives = 2;
+            fleet.rig.stop = CancellationToken::new();
+            fleet.first_routes = steps.next().map(all_to);
+        }
+        fleet
+            .during(async |work| {
+                sleep(seconds(10)).await;
+                for step in steps {
+                    match step {
+                        "retry" => drop(asked(&*fleet.rig.parking, CommandKind::Retry, None).await),
+                        "returns" => {
+                            fleet.reload(work, all_to("a+b"));
+                            let keys = vec![("e".to_owned(), 0)];
+                            work.resume_unrouted(keys, &mut ParkingCauses::default())
+                                .await
+                                .unwrap();
+                            continue;
+                        }
+                        "enable" => store.put_setting(ENABLED, "true").await.unwrap(),
+                        "pause" => set_mode(work, TenantMode::Hold),
+                        "resume" => set_mode(work, TenantMode::Deliver),
+                        "reject" => {
+                            fleet.destinations["b"].fail("e0", Failure::Permanent("no".into()), 1);
+                        }
+                        "fail" => fleet.fail("c", &["e0"]),
+                        "none" => fleet.reload(work, Vec::new()),
+                        "drop" => fleet.reload(
+                            work,
+                            vec![Route {
+                                to: Vec::new(),
+                                ..Route::all_to("")
+                            }],
+                        ),
+                        names => fleet.reload(work, all_to(names)),
+                    }
+                    if is_last {
+                        fleet.destinations["a"].heal();
+                        fleet.destinations["c"].heal();
+                    }
+                    sleep(seconds(10)).await;
+                }
+            })
+            .await;
+    }
+    let seen = names.map(|name| fleet.seen(name).join(" "));
+    (seen, fleet.rig.amount().await.events)
+}
+
+async fn assert_outcome(steps: &str, seen: [&str; 3], parked: u64) {
+    assert_eq!(
+        outcome(steps).await,
+        (seen.map(str::to_owned), parked),
+        "{steps}"
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_key_continues_when_the_routes_return() {
+    for steps in ["b a+b", "none a+b", "none a a+b", "none b a+b"] {
+        assert_outcome(steps, ["e0 e1", "e0 e1", ""], 0).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_retry_without_the_route_leaves_no_destination_out() {
+    assert_outcome("b retry", ["", "", ""], 2).await;
+    for steps in ["b retry a+b", "none retry a+b"] {
+        assert_outcome(steps, ["e0 e1", "e0 e1", ""], 0).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_retry_moves_or_drops_the_event() {
+    assert_outcome("b b+c", ["", "", ""], 2).await;
+    assert_outcome("b b+c retry", ["", "e0 e1", "e0 e1"], 0).await;
+    assert_outcome("none c a+c", ["", "", ""], 2).await;
+    assert_outcome("b drop", ["", "", ""], 2).await;
+    assert_outcome("b drop retry", ["", "", ""], 0).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_retry_that_a_worker_started_drops_nothing_under_other_routes() {
+    assert_outcome("b returns drop", ["", "", ""], 2).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_retry_during_the_tenants_pause_leaves_no_destination_out() {
+    for steps in [
+        "b enable pause retry resume a+b",
+        "b enable pause a+b b resume a+b",
+    ] {
+        assert_outcome(steps, ["e0 e1", "e0 e1", ""], 0).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failed_retry_keeps_the_destinations_and_waits_for_an_operator() {
+    assert_outcome("none reject a+b", ["e0", "", ""], 2).await;
+    assert_outcome("none reject a+b a retry a+b", ["e0 e1", "e0 e1", ""], 0).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restart_with_fewer_routes_leaves_no_destination_out() {
+    assert_outcome("restart b", ["", "", ""], 2).await;
+    for steps in [
+        "restart b a+b",
+        "restart a a+b",
+        "restart a+b restart b a+b",
+    ] {
+        assert_outcome(steps, ["e0 e1", "e0 e1", ""], 0).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restart_hands_the_event_over_to_a_replacement() {
+    assert_outcome("restart b+c", ["", "e0 e1", "e0 e1"], 0).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restart_follows_the_reloads_before_it() {
+    assert_outcome("a+b+c restart b+c", ["", "", ""], 2).await;
+    assert_outcome("fail b+c restart b b+c", ["", "e0 e1", "e0 e1"], 0).await;
+}

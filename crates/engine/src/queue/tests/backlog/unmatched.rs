@@ -1,0 +1,149 @@
+//! Tests which events `unmatched = "skip"` leaves alone. All events have the type `hmac.paid`.
+
+use super::*;
+use crate::routing::ActiveDestinations;
+use crate::routing::route::RouteIndex;
+use crate::routing::tenant::{TenantMode, TenantRouting};
+
+fn only(kind: &str) -> Vec<Route> {
+    vec![Route {
+        kind: kind.into(),
+        ..Route::all_to("a")
+    }]
+}
+
+fn fleet(routes: Vec<Route>, has_backlog: bool) -> Fleet {
+    let mut fleet = Fleet::new([("a", ms(1))]);
+    fleet.unmatched = Unmatched::Skip;
+    fleet.first_routes = Some(routes);
+    fleet.rig.has_backlog = has_backlog;
+    fleet.send("acme", "e", "e0");
+    fleet
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_event_is_skipped_only_if_its_source_has_a_route() {
+    let other_source = Route {
+        source: "other".into(),
+        ..Route::all_to("a")
+    };
+    for (routes, parked) in [
+        (only("hmac.sent"), 0),
+        (only("*.sent"), 0),
+        (only("hookgate.*"), 1),
+        (only("stripe.*"), 1),
+        (vec![other_source], 1),
+        (Vec::new(), 1),
+    ] {
+        let fleet = fleet(routes.clone(), true);
+        fleet.during(async |_| sleep(seconds(1)).await).await;
+        assert!(fleet.rig.queue.is_empty() && fleet.seen("a").is_empty());
+        assert_eq!(fleet.rig.amount().await.events, parked, "{routes:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_event_that_is_owed_outlasts_a_narrowed_route_and_retries() {
+    for has_backlog in [true, false] {
+        for failure in [
+            Failure::unavailable("down"),
+            Failure::Permanent("no".into()),
+        ] {
+            let fleet = fleet(only("*"), has_backlog);
+            fleet.destinations["a"].fail("e0", failure.clone(), u32::MAX);
+            let story = async |work: &Processor<_, _>| {
+                for kind in ["hmac.sent", "hmac.sent", "*"] {
+                    sleep(seconds(10)).await;
+                    fleet.reload(work, only(kind));
+                    asked(&*fleet.rig.parking, CommandKind::Retry, None).await;
+                }
+                fleet.destinations["a"].heal();
+                sleep(seconds(120)).await;
+            };
+            fleet.during(story).await;
+            assert_eq!(fleet.seen("a"), ["e0"], "{has_backlog} {failure:?}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_redelivered_event_that_has_reached_a_destination_is_not_skipped() {
+    let fleet = fleet(only("hmac.sent"), true);
+    let key = fleet.rig.queue.state().waiting[0].known_by().to_owned();
+    fleet
+        .rig
+        .parking
+        .progress(&key, &["b".into()])
+        .await
+        .unwrap();
+    fleet.during(async |_| sleep(seconds(5)).await).await;
+    assert_eq!(fleet.rig.amount().await.events, 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_event_that_waited_in_the_queue_outlasts_a_restart_with_a_narrowed_route() {
+    let mut fleet = fleet(only("*"), false);
+    fleet.fail("a", &["e0"]);
+    fleet.during(async |_| sleep(seconds(5)).await).await;
+    fleet.destinations["a"].heal();
+    fleet.rig.queue.state().waiting[0].receives = 2;
+    fleet.rig.stop = CancellationToken::new();
+    fleet.first_routes = Some(only("hmac.sent"));
+    fleet.during(async |_| sleep(seconds(5)).await).await;
+    assert_eq!(fleet.seen("a"), ["e0"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn without_the_control_store_only_the_settings_of_an_events_arrival_can_skip_it() {
+    for (known_version, is_skipped) in [(None, false), (Some(4), false), (Some(5), true)] {
+        let fleet = fleet(only("hmac.sent"), true);
+        let event = fleet.rig.queue.state().waiting.remove(0);
+        let story = async |work: &Processor<_, _>| {
+            if let Some(version) = known_version {
+                work.refresh
+                    .get_or_init(|| Box::new(|_| Box::pin(async { false })));
+                let tenant = TenantRouting::new(
+                    version,
+                    TenantMode::Deliver,
+                    ActiveDestinations::default(),
+                    RouteIndex::default(),
+                );
+                work.replace_tenant("acme", Some(tenant));
+            }
+            fleet
+                .rig
+                .queue
+                .send(event.with("\"generation\"", "\"tenant_version\":5,\"generation\""));
+            sleep(seconds(30)).await;
+            let metrics = work.telemetry.encode();
+            assert_eq!(
+                metrics.contains("outcome=\"filtered\"} 1"),
+                is_skipped,
+                "{known_version:?}"
+            );
+        };
+        fleet.during(story).await;
+    }
+}
+
+#[test]
+fn a_deleted_tenant_does_not_hide_the_setting_of_the_files_tenant_with_its_name() {
+    let mut index = RouteIndex::new(only("hmac.sent"));
+    index.unmatched.default = Unmatched::Skip;
+    index
+        .unmatched
+        .tenants
+        .entry("acme".into())
+        .or_default()
+        .unmatched = Some(Unmatched::Park);
+    let deleted = TenantRouting::new(
+        1,
+        TenantMode::Discard,
+        ActiveDestinations::default(),
+        RouteIndex::default(),
+    );
+    let routing = Routing::<Effects>::new([].into(), BTreeMap::new(), index, Backoff::default())
+        .with_tenant("acme", Some(deleted));
+    let skips = ["acme", "other"].map(|tenant| routing.skips(tenant, "orders", "hmac.paid"));
+    assert_eq!(skips, [false, true]);
+}

@@ -1,0 +1,377 @@
+//! Tests the retry policy of HTTP destinations with the default settings, using a paused clock. The
+//! events wait in memory, as they do without a backlog, unless a test says otherwise.
+
+use hookgate_delivery::clock::wall_ms;
+use hookgate_delivery::outcome::FailedAttempt;
+use hookgate_destinations::http::status::StatusRules;
+use hookgate_destinations::http::{Http, HttpOptions, HttpSettings};
+
+use super::troubles::seconds;
+use super::*;
+
+/// The status that stands for a refused connection.
+const REFUSED: u16 = 0;
+
+/// Returns the status of the response to an event.
+type Script = fn(&str) -> u16;
+
+/// An application that responds according to a script. A refused connection is a real attempt at a closed port.
+struct Application {
+    unreachable: Http,
+    script: Mutex<Script>,
+    /// The id and the status of each attempt.
+    attempts: Mutex<Vec<(String, u16)>>,
+}
+
+impl Deliver for Application {
+    async fn deliver(&self, event: &Received<'_>) -> Result<(), Failure> {
+        self.try_deliver(event).await.map_err(|it| it.failure)
+    }
+
+    async fn try_deliver(&self, event: &Received<'_>) -> Result<(), FailedAttempt> {
+        let status = self.script.lock().unwrap()(event.id);
+        self.attempts
+            .lock()
+            .unwrap()
+            .push((event.id.into(), status));
+        match status {
+            200 => Ok(()),
+            REFUSED => self.unreachable.try_deliver(event).await,
+            _ => Err(StatusRules::default().classify(
+                status.try_into().unwrap(),
+                status.to_string(),
+                (status == 429).then_some(Duration::MAX),
+            )),
+        }
+    }
+
+    fn max_age(&self) -> Option<Duration> {
+        self.unreachable.max_age()
+    }
+
+    fn pace(&self) -> Option<&Pace> {
+        self.unreachable.pace()
+    }
+}
+
+struct Scenario {
+    engine: Arc<Engine<FakeBroker, Application, FileParking>>,
+    application: Arc<crate::routing::ActiveDestination<Application>>,
+    queue: FakeBroker,
+    _running: [AbortOnDropHandle<()>; 2],
+    _closed_port: tokio::net::TcpSocket,
+    _directory: tempfile::TempDir,
+}
+
+impl Scenario {
+    /// Starts an engine that receives messages. It does not poll for keys to retry, which would be slow over days.
+    fn start(script: Script) -> Self {
+        Self::with_backlog(script, false)
+    }
+
+    fn with_backlog(script: Script, has_backlog: bool) -> Self {
+        let (directory, closed_port) = (
+            tempfile::tempdir().unwrap(),
+            tokio::net::TcpSocket::new_v4().unwrap(),
+        );
+        closed_port.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let address = closed_port.local_addr().unwrap();
+        let settings = HttpSettings {
+            url: format!("http://{address}/hooks").parse().unwrap(),
+            timeout: seconds(30),
+            connect_timeout: seconds(5),
+            max_concurrent: 32,
+            max_per_second: 0,
+            allow_private: true,
+        };
+        let call = Http::with_options(settings, Vec::new(), HttpOptions::default()).unwrap();
+        let breaker = Breaker::with_growing_cooldown(breaker::Limits::default());
+        let call = Application {
+            unreachable: call,
+            script: script.into(),
+            attempts: Mutex::default(),
+        };
+        let work = Work {
+            destinations: [("app".to_owned(), Destination { call, breaker })].into(),
+            routes: vec![Route::all_to("app")],
+            parking: Arc::new(FileParking::open(directory.path()).unwrap()),
+            backoff: Backoff::default(),
+            telemetry: Arc::default(),
+            stop: CancellationToken::new(),
+        };
+        let queue = FakeBroker::default();
+        // While the retention is unknown, each waiting event asks for it every second, which is slow over days.
+        queue.state().retention = Some(Duration::from_hours(14 * 24));
+        let mut work = Processor::new(work, &Limits::default());
+        work.backlog.take_if(|_| !has_backlog);
+        let engine = Engine::with_processor(queue.clone(), None, Arc::new(work), Limits::default());
+        let running = Arc::clone(&engine);
+        let running = tokio::spawn(async move { running.pull_on(&mut KeyTasks::default()).await });
+        let backlog = engine.work.backlog_worker();
+        let monitor = tokio::spawn(async move {
+            while let Some(backlog) = &backlog {
+                backlog.poll(true).await.unwrap();
+                backlog.runtime.refresh.notified().await;
+            }
+        });
+        let application = Arc::clone(engine.work.routing.load().get("app").unwrap());
+        Self {
+            engine,
+            application,
+            queue,
+            _running: [running, monitor].map(AbortOnDropHandle::new),
+            _closed_port: closed_port,
+            _directory: directory,
+        }
+    }
+
+    fn destination(&self) -> &Destination<Application> {
+        &self.application.destination
+    }
+
+    fn respond(&self, script: Script) {
+        *self.destination().call.script.lock().unwrap() = script;
+    }
+
+    /// Sends an event such as `a1`, whose first letter is its key and whose number is its position.
+    fn send(&self, id: &str) {
+        self.queue
+            .send(sample(&id[..1], id, id[1..].parse().unwrap()).received(wall_ms()));
+    }
+
+    /// Lets time pass. After each 12 hours the messages are received again, as in SQS.
+    async fn pass_half_days(&self, count: u32) {
+        for _ in 0..count {
+            sleep(Duration::from_hours(12)).await;
+            self.queue.expire();
+        }
+        sleep(seconds(1)).await;
+    }
+
+    fn attempts(&self, status: u16) -> Vec<String> {
+        let attempts = self.destination().call.attempts.lock().unwrap();
+        attempts
+            .iter()
+            .filter(|(_, it)| *it == status)
+            .map(|(id, _)| id.clone())
+            .collect()
+    }
+
+    async fn parked(&self, key: &str) -> Option<parking::ParkedEvent> {
+        parking::first(&*self.engine.work.parking, key)
+            .await
+            .unwrap()
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_outage_of_24_hours_parks_nothing_and_keeps_the_order() {
+    for script in [|_: &str| REFUSED, |_: &str| 404, |_: &str| 500] {
+        let scenario = Scenario::start(script);
+        for id in ["a1", "b2", "a3", "b4", "a5"] {
+            scenario.send(id);
+        }
+        scenario.pass_half_days(2).await;
+        let probes = scenario.attempts(script("")).len();
+        assert!((2_000..3_000).contains(&probes), "one each 30 s: {probes}");
+        scenario.respond(|_| 200);
+        sleep(seconds(61)).await;
+        let mut delivered = scenario.attempts(200);
+        delivered.sort_by_key(|id| id.starts_with('b'));
+        assert_eq!(delivered, ["a1", "a3", "a5", "b2", "b4"]);
+        let parking = &*scenario.engine.work.parking;
+        assert_eq!(amount(parking).await.events, 0);
+        assert!(
+            parking
+                .done("failing:effect of a1")
+                .await
+                .unwrap()
+                .is_empty()
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn delivery_resumes_within_seconds_of_a_short_outage() {
+    for (outage, within) in [(3, 2), (10, 3), (60, 9)] {
+        for (count, has_backlog) in [(1, false), (4, false), (1, true), (4, true)] {
+            let ids = &["a1", "b2", "c3", "d4"][..count];
+            let scenario = Scenario::with_backlog(|_| 503, has_backlog);
+            for id in ids {
+                scenario.send(id);
+            }
+            sleep(seconds(outage)).await;
+            scenario.respond(|_| 200);
+            sleep(seconds(within)).await;
+            assert_eq!(scenario.attempts(200).len(), ids.len(), "after {outage} s");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_poison_event_is_parked_while_other_keys_continue() {
+    for has_backlog in [false, true] {
+        park_a_poison_event(has_backlog).await;
+    }
+}
+
+async fn park_a_poison_event(has_backlog: bool) {
+    let scenario = Scenario::with_backlog(|id| if id == "p0" { 500 } else { 200 }, has_backlog);
+    scenario.queue.state().retention = None;
+    scenario.send("p0");
+    sleep(Duration::from_hours(1)).await;
+    assert!(scenario.destination().breaker.is_open() && scenario.parked("p").await.is_none());
+    // Delays are random, so allow the longest: each counted attempt follows the next delivery by at most `retry.most`.
+    let Backoff { attempts, most, .. } = scenario.engine.work.routing.load().backoff;
+    let longest = (seconds(1) + most) * attempts;
+    for n in 1..=usize::try_from(longest.as_secs()).unwrap() {
+        scenario.send(&format!("a{n}"));
+        sleep(seconds(1)).await;
+        assert_eq!(
+            scenario.attempts(200).len(),
+            n,
+            "no event waits for a probe"
+        );
+    }
+    assert_eq!(
+        scenario.parked("p").await.unwrap().failed.unwrap().error,
+        "500"
+    );
+    let log = scenario.destination().call.attempts.lock().unwrap();
+    let failures_after_a_delivery = log
+        .windows(2)
+        .filter(|pair| (pair[0].1, pair[1].1) == (200, 500));
+    assert_eq!(failures_after_a_delivery.count(), 8);
+}
+
+#[tokio::test(start_paused = true)]
+async fn probes_rotate_so_that_poison_events_cannot_keep_the_circuit_open() {
+    for has_backlog in [false, true] {
+        rotate_probes(has_backlog).await;
+    }
+}
+
+async fn rotate_probes(has_backlog: bool) {
+    let scenario = Scenario::with_backlog(|_| 500, has_backlog);
+    for id in ["p0", "q0", "a0", "r0"] {
+        scenario.send(id);
+    }
+    sleep(Duration::from_hours(1)).await;
+    let attempts = scenario.attempts(500);
+    let mut latest = attempts[attempts.len() - 4..].to_vec();
+    latest.sort();
+    assert_eq!(latest, ["a0", "p0", "q0", "r0"]);
+    scenario.respond(|id| if id.starts_with(['a', 'n']) { 200 } else { 500 });
+    sleep(seconds(4 * 30)).await;
+    assert_eq!(scenario.attempts(200), ["a0"]);
+    // More failing keys than `max_concurrent`.
+    for n in 0..40 {
+        scenario.queue.send(
+            sample(&format!("x{n}"), "x", n)
+                .with("effect of x", &n.to_string())
+                .received(wall_ms()),
+        );
+    }
+    sleep(Duration::from_hours(1)).await;
+    scenario.send("n0");
+    sleep(seconds(30)).await;
+    assert_eq!(
+        scenario.attempts(200),
+        ["a0", "n0"],
+        "a new event probes first"
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn max_age_spans_receives_and_excludes_a_pause() {
+    let scenario = Scenario::start(|_| 503);
+    scenario.send("a1");
+    scenario.pass_half_days(2).await;
+    scenario.respond(|_| 410);
+    scenario.pass_half_days(5).await;
+    scenario.respond(|_| 503);
+    scenario.destination().breaker.resume();
+    scenario.pass_half_days(3).await;
+    sleep(Duration::from_hours(11)).await;
+    assert!(scenario.parked("a").await.is_none());
+    sleep(Duration::from_hours(1)).await;
+    scenario.queue.expire();
+    sleep(Duration::from_mins(5)).await;
+    let failed = scenario.parked("a").await.unwrap().failed.unwrap();
+    assert_eq!(
+        failed.error,
+        "still failing after 3days (`retry.max_age`): 503"
+    );
+    let metrics = scenario.engine.work.telemetry.encode();
+    assert!(metrics.contains("events_expired_total{destination=\"app\"} 1"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_replay_during_an_outage_ends_after_the_configured_attempts() {
+    let scenario = Scenario::start(|_| 400);
+    scenario.send("a1");
+    sleep(seconds(1)).await;
+    scenario.respond(|id| if id == "a1" { 503 } else { 502 });
+    for id in ["b2", "c3", "d4"] {
+        scenario.send(id);
+    }
+    sleep(Duration::from_hours(1)).await;
+    let parking = &*scenario.engine.work.parking;
+    asked(parking, CommandKind::Retry, None).await;
+    // The replay takes every probe, 30 s apart. Only its last delay, which is random up to 32 s, can make it miss one.
+    timeout(seconds(9 * 30 + 2), scenario.engine.retries())
+        .await
+        .unwrap_err();
+    assert_eq!(scenario.attempts(503).len(), 8);
+    assert_eq!(
+        parking.key("a").await.unwrap().unwrap().state,
+        parking::KeyState::Parked
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn events_that_the_queue_would_soon_delete_are_parked_only_in_a_lasting_outage() {
+    let scenario = Scenario::start(|_| 503);
+    scenario.queue.state().retention = Some(Duration::from_hours(96));
+    // More keys than `max_in_flight`, so that some are received only after others have been parked.
+    for n in 0..150 {
+        let old = wall_ms() - 90 * 3_600_000;
+        scenario
+            .queue
+            .send(sample(&format!("old{n}"), &format!("old{n}"), n).received(old));
+    }
+    scenario.send("a150");
+    sleep(Duration::from_mins(9)).await;
+    let parking = &*scenario.engine.work.parking;
+    assert_eq!(amount(parking).await.events, 0);
+    sleep(Duration::from_mins(15)).await;
+    assert_eq!(amount(parking).await.events, 150);
+    assert!(scenario.parked("a").await.is_none());
+}
+
+#[tokio::test(start_paused = true)]
+async fn max_age_in_the_backlog_excludes_a_pause_and_ignores_the_queues_limits() {
+    let scenario = Scenario::with_backlog(|_| 503, true);
+    scenario.queue.state().retention = Some(Duration::from_hours(1));
+    scenario.send("a1");
+    sleep(Duration::from_mins(1)).await;
+    scenario.respond(|_| 410);
+    sleep(Duration::from_hours(100)).await;
+    let runtime = scenario.engine.work.backlog.as_ref().unwrap();
+    let pause = (
+        &scenario.application.stored_pause,
+        &scenario.destination().breaker,
+    );
+    assert!(pause.0.is_paused() && scenario.queue.is_empty());
+    // This `Retry-After` is huge. Its cap of 10 minutes keeps the number of attempts, and so of writes, low.
+    scenario.respond(|_| 429);
+    runtime.set_paused("app", false, pause).await.unwrap();
+    sleep(Duration::from_hours(71)).await;
+    assert!(scenario.parked("a").await.is_none());
+    sleep(Duration::from_mins(75)).await;
+    let failed = scenario.parked("a").await.unwrap().failed.unwrap();
+    assert_eq!(
+        failed.error,
+        "still failing after 3days (`retry.max_age`): 429"
+    );
+}

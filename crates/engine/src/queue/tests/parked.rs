@@ -1,0 +1,137 @@
+//! Tests retries of parked keys and the handling of dead letters, using a paused clock.
+
+use hookgate_delivery::parking::command::Command;
+use hookgate_delivery::testing::{command, failed, fill, ids};
+
+use super::troubles::seconds;
+use super::*;
+
+#[tokio::test(start_paused = true)]
+async fn an_event_that_waits_for_its_next_attempt_is_not_sent_after_skip_drop_or_stop() {
+    for (what, seen, left) in [
+        (CommandKind::Skip, &["a1"][..], 0),
+        (CommandKind::Drop, &[], 0),
+        (CommandKind::Stop, &[], 2),
+    ] {
+        // One delay is shorter than the lease renewal interval, and the other is longer.
+        for wait in [2, 600] {
+            let rig = TestEngine::new();
+            fill(&*rig.parking, "a", 2).await;
+            let later = Failure::Transient {
+                reason: "later".into(),
+                after: Some(seconds(wait)),
+            };
+            rig.effects.fail("a0", later, 1);
+            asked(&*rig.parking, CommandKind::Retry, None).await;
+            rig.during(async |_| {
+                sleep(seconds(1)).await;
+                asked(&*rig.parking, what, None).await;
+                sleep(seconds(9)).await;
+            })
+            .await;
+            assert_eq!(rig.effects.seen(), seen, "{what:?} {wait}");
+            assert_eq!(rig.amount().await.events, left);
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_rate_of_a_retry_is_each_keys_and_that_of_a_replay_is_shared() {
+    for (what, expected) in [(CommandKind::Retry, 18), (CommandKind::Replay, 6)] {
+        let rig = TestEngine::new();
+        for key in ["a", "b", "c"] {
+            fill(&*rig.parking, key, 9).await;
+        }
+        let command = Command {
+            rate: 2,
+            ..command(what, None)
+        };
+        command.run(&*rig.parking, 1).await.unwrap();
+        let stopping = rig
+            .during(async |_| sleep(Duration::from_millis(2_700)).await)
+            .await;
+        assert_eq!((rig.effects.seen().len(), stopping), (expected, seconds(0)));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn many_keys_are_all_counted_and_retried_a_bounded_number_at_once() {
+    let mut rig = TestEngine::new();
+    rig.limits.max_bytes = 7 << 20;
+    for key in 0..1_010 {
+        fill(&*rig.parking, &format!("{key}."), 1).await;
+    }
+    rig.during(async |work| {
+        sleep(seconds(1)).await;
+        assert!(work.telemetry.encode().contains("parked_keys 1010\n"));
+        asked(&*rig.parking, CommandKind::Retry, None).await;
+        sleep(seconds(4)).await;
+        assert!(work.telemetry.encode().contains("parked_events 0\n"));
+    })
+    .await;
+    assert_eq!(rig.effects.seen().len(), 1_010);
+    assert_eq!(rig.effects.at_work.lock().unwrap().1, 7);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_event_that_fails_again_parks_its_key_again_with_all_attempts_and_a_bounded_error() {
+    let rig = TestEngine::new();
+    fill(&*rig.parking, "a", 2).await;
+    rig.effects
+        .fail("a0", Failure::Permanent("€".repeat(1 << 20)), 1);
+    asked(&*rig.parking, CommandKind::Retry, None).await;
+    rig.during(async |_| sleep(seconds(9)).await).await;
+    assert!(rig.effects.seen().is_empty());
+    let row = asked(&*rig.parking, CommandKind::List, None)
+        .await
+        .keys
+        .remove(0);
+    assert_eq!(
+        (row.state.name(), row.attempts, row.error.unwrap().len()),
+        ("parked", Some(2), 16_383)
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn dead_letters_take_their_place_in_the_key_whatever_sequences_their_queue_gives_them() {
+    for from in [0, 100, 900] {
+        let rig = TestEngine::new();
+        let event = |n: u64, sequence| sample("a", &format!("a{n}"), sequence + n).received(n);
+        for n in [2, 3, 6] {
+            rig.parking.park(&failed(event(n, 100)), 1).await.unwrap();
+        }
+        // Event 3 is already parked.
+        for n in [0, 1, 3, 4, 5, 7] {
+            rig.dead.send(event(n, from));
+        }
+        rig.during(async |_| {
+            sleep(seconds(1)).await;
+            rig.queue.send(event(8, 100));
+            sleep(seconds(1)).await;
+        })
+        .await;
+        assert_eq!(ids(&*rig.parking, "a").await, numbered("a", 9), "{from}");
+        assert!(rig.dead.is_empty());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_predecessor_that_comes_during_an_attempt_of_its_successor_is_not_forgotten() {
+    use hookgate_delivery::testing::numbered;
+    let mut rig = TestEngine::new();
+    (rig.effects.guards_sequence, rig.effects.slow) = (true, seconds(4));
+    rig.effects.fail("a3", Failure::OutOfOrder("a2".into()), 2);
+    rig.queue.send(numbered("a3", "3", 1));
+    rig.queue.send(numbered("a1", "1", 2));
+    rig.during(async |_| {
+        while rig.effects.seen().is_empty() {
+            sleep(seconds(1)).await;
+        }
+        sleep(seconds(1)).await;
+        rig.queue.send(numbered("a2", "2", 3));
+        sleep(seconds(60)).await;
+    })
+    .await;
+    assert_eq!(rig.effects.seen(), ["a1", "a2", "a3"]);
+    assert_eq!(rig.amount().await.events, 0);
+}

@@ -1,0 +1,274 @@
+//! Tests destinations that respond with 429 and `Retry-After`, or have a low rate, using a paused clock.
+
+use hookgate_delivery::breaker::state_name;
+use hookgate_delivery::breaker::throttle::KeyDigest;
+use hookgate_delivery::clock::wall_ms;
+use hookgate_delivery::outcome::FailedAttempt;
+
+use super::troubles::seconds;
+use super::*;
+use crate::routing::ActiveDestination;
+
+/// An application that limits the events whose ids start with a prefix, until a time.
+struct LimitedApplication {
+    limit: Mutex<(&'static str, Instant)>,
+    /// Whether each request was accepted.
+    requests: Mutex<Vec<bool>>,
+    pace: Pace,
+}
+
+impl Deliver for LimitedApplication {
+    async fn deliver(&self, event: &Received<'_>) -> Result<(), Failure> {
+        self.try_deliver(event).await.map_err(|it| it.failure)
+    }
+
+    async fn try_deliver(&self, event: &Received<'_>) -> Result<(), FailedAttempt> {
+        let (prefix, until) = *self.limit.lock().unwrap();
+        let left = until.duration_since(Instant::now());
+        let is_accepted = left.is_zero() || !event.id.starts_with(prefix);
+        self.requests.lock().unwrap().push(is_accepted);
+        sleep(Duration::from_millis(10)).await;
+        is_accepted
+            .then_some(())
+            .ok_or(FailedAttempt::rate_limited(left))
+    }
+
+    fn max_age(&self) -> Option<Duration> {
+        Some(seconds(60))
+    }
+
+    fn pace(&self) -> Option<&Pace> {
+        Some(&self.pace)
+    }
+}
+
+/// A worker that sends every event to `app` and `other`, and parks a key after one counted attempt.
+struct LimitedWorker {
+    work: Arc<Processor<LimitedApplication, FileParking>>,
+    _running: AbortOnDropHandle<()>,
+    rig: TestEngine,
+}
+
+impl LimitedWorker {
+    fn start(has_backlog: bool, interval: Duration) -> Self {
+        let rig = TestEngine::new();
+        let destination = |(name, interval): (&str, Duration)| {
+            let call = LimitedApplication {
+                limit: ("", Instant::now()).into(),
+                requests: Mutex::default(),
+                pace: Pace::new(32, 0).with_interval(interval),
+            };
+            let breaker = Breaker::with_growing_cooldown(breaker::Limits::default());
+            (name.to_owned(), Destination { call, breaker })
+        };
+        let work = Work {
+            destinations: [("app", interval), ("other", Duration::ZERO)]
+                .map(destination)
+                .into(),
+            routes: ["app", "other"].map(Route::all_to).into(),
+            parking: Arc::clone(&rig.parking),
+            backoff: Backoff {
+                attempts: 1,
+                ..Backoff::default()
+            },
+            telemetry: Arc::default(),
+            stop: rig.stop.clone(),
+        };
+        let mut work = Processor::new(work, &rig.limits);
+        work.backlog.take_if(|_| !has_backlog);
+        let work = Arc::new(work);
+        let engine = Engine::with_processor(
+            rig.queue.clone(),
+            None,
+            Arc::clone(&work),
+            rig.limits.clone(),
+        );
+        Self {
+            work,
+            _running: AbortOnDropHandle::new(tokio::spawn(async move { engine.run().await })),
+            rig,
+        }
+    }
+
+    /// Starts a worker whose first event, `a0`, has met a limit of 20 seconds.
+    async fn limited(has_backlog: bool, prefix: &'static str) -> Self {
+        let worker = Self::start(has_backlog, Duration::ZERO);
+        worker.limit(prefix);
+        worker.send("a", 0..1).await;
+        worker
+    }
+
+    fn active(&self, name: &str) -> Arc<ActiveDestination<LimitedApplication>> {
+        Arc::clone(self.work.routing.load().get(name).unwrap())
+    }
+
+    fn limit(&self, prefix: &'static str) {
+        *self.active("app").destination.call.limit.lock().unwrap() =
+            (prefix, Instant::now() + seconds(20));
+    }
+
+    /// Sends events with a key each, and lets two seconds pass.
+    async fn send(&self, tenant: &str, numbers: std::ops::Range<u64>) {
+        for number in numbers {
+            let id = format!("{tenant}{number}");
+            let event = sample(&format!("{tenant}.orders.{id}"), &id, number);
+            let event = event.with("/acme/", &format!("/{tenant}/"));
+            self.rig.queue.send(event.received(wall_ms()));
+        }
+        sleep(seconds(2)).await;
+    }
+
+    /// Returns the numbers of accepted and of limited requests.
+    fn counts(&self, name: &str) -> (usize, usize) {
+        let requests = self
+            .active(name)
+            .destination
+            .call
+            .requests
+            .lock()
+            .unwrap()
+            .clone();
+        let accepted = requests.iter().filter(|is_accepted| **is_accepted).count();
+        (accepted, requests.len() - accepted)
+    }
+
+    fn assert_state(&self, state: &str, gauge: u8) {
+        assert_eq!(state_name(&self.active("app").destination.breaker), state);
+        self.work
+            .telemetry
+            .circuit("app", &self.active("app").destination.breaker);
+        let metrics = self.work.telemetry.encode();
+        let line = format!("destination_rate_limited{{destination=\"app\"}} {gauge}");
+        assert!(metrics.contains(&line), "{metrics}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_limited_destination_visibly_gets_only_one_probe_and_then_every_event() {
+    for has_backlog in [false, true] {
+        let worker = LimitedWorker::limited(has_backlog, "").await;
+        worker.send("a", 1..20).await;
+        sleep(seconds(15)).await;
+        assert_eq!(worker.counts("app"), (0, 2));
+        worker.assert_state("rate-limited", 1);
+        sleep(seconds(3)).await;
+        assert_eq!(worker.counts("app"), (20, 2));
+        worker.assert_state("active", 0);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_the_limited_key_waits_after_a_successful_probe() {
+    for has_backlog in [false, true] {
+        let worker = LimitedWorker::limited(has_backlog, "a0").await;
+        worker.send("a", 1..20).await;
+        assert_eq!(worker.counts("app"), (19, 1));
+        sleep(seconds(18)).await;
+        assert_eq!(worker.counts("app"), (20, 1));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_limited_tenant_with_many_keys_does_not_hold_another_tenant() {
+    for has_backlog in [false, true] {
+        let worker = LimitedWorker::limited(has_backlog, "a").await;
+        worker.send("a", 1..35).await;
+        worker.send("b", 35..40).await;
+        assert_eq!(worker.counts("app"), (5, 2), "backlog: {has_backlog}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_held_or_slowly_paced_destination_does_not_delay_another() {
+    let held = LimitedWorker::limited(true, "").await;
+    held.send("a", 1..70).await;
+    assert_eq!(held.counts("other"), (70, 0));
+
+    let paced = LimitedWorker::start(true, seconds(2));
+    paced.send("a", 0..70).await;
+    assert_eq!(paced.counts("other"), (70, 0));
+    sleep(seconds(57)).await;
+    assert_eq!(paced.counts("app"), (30, 0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_limit_counts_for_a_retried_key_so_that_the_retry_ends() {
+    for has_backlog in [false, true] {
+        let worker = LimitedWorker::start(has_backlog, Duration::ZERO);
+        let store = &*worker.rig.parking;
+        let event = sample("a", "a0", 0);
+        let failed = parking::FailureRecord::default();
+        crate::work::park(store, &worker.work.telemetry, &event, failed, Vec::new())
+            .await
+            .unwrap();
+        worker.limit("");
+        asked(store, CommandKind::Retry, None).await;
+        sleep(seconds(22)).await;
+        assert_eq!(worker.counts("app"), (0, 1));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn concurrent_limited_requests_leave_the_circuit_closed() {
+    for has_backlog in [false, true] {
+        let worker = LimitedWorker::start(has_backlog, Duration::ZERO);
+        worker.limit("a");
+        worker.send("a", 0..35).await;
+        let (_, limited) = worker.counts("app");
+        assert!(limited >= 10, "{limited}");
+        assert!(!worker.active("app").destination.breaker.is_open());
+        worker.send("b", 35..40).await;
+        assert_eq!(worker.counts("app"), (5, limited));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_tenant_behind_several_pages_of_limited_keys_probes_and_drains() {
+    let worker = LimitedWorker::limited(true, "a").await;
+    worker.send("a", 1..450).await;
+    // While a third tenant has the probe, the events of `b` move to the backlog.
+    let app = worker.active("app");
+    let breaker = &app.destination.breaker;
+    let permit = breaker
+        .throttle
+        .admit(KeyDigest::new("c", "c"), false)
+        .await;
+    worker.send("b", 450..470).await;
+    drop(permit);
+    sleep(seconds(2)).await;
+    assert_eq!(worker.counts("app"), (20, 2));
+    sleep(seconds(15)).await;
+    assert_eq!(worker.counts("app"), (470, 2));
+}
+
+#[tokio::test(start_paused = true)]
+async fn resuming_lifts_a_hold_but_closing_the_circuit_does_not() {
+    let worker = LimitedWorker::limited(true, "").await;
+    worker.send("a", 1..10).await;
+    worker.limit("nothing");
+    let app = worker.active("app");
+    app.destination.breaker.close_circuit();
+    worker.assert_state("rate-limited", 1);
+    let runtime = worker.work.backlog.as_ref().unwrap();
+    let pause = (&app.stored_pause, &app.destination.breaker);
+    runtime.set_paused("app", false, pause).await.unwrap();
+    sleep(seconds(1)).await;
+    worker.assert_state("active", 0);
+    assert_eq!(worker.counts("app"), (8, 2));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_event_that_is_limited_for_its_maximum_age_is_given_up() {
+    for has_backlog in [false, true] {
+        let worker = LimitedWorker::limited(has_backlog, "").await;
+        for _ in 0..10 {
+            worker.limit("");
+            sleep(seconds(10)).await;
+        }
+        let metrics = worker.work.telemetry.encode();
+        assert!(
+            metrics.contains("expired_total{destination=\"app\"} 1"),
+            "{metrics}"
+        );
+    }
+}

@@ -1,0 +1,142 @@
+//! Changes an event on its way to one destination: a refetch, then a transform, then a template for each item.
+//!
+//! Every attempt starts again from the original event, so the queue, the backlog and the history hold nothing else.
+
+pub mod input;
+pub mod refetch;
+pub mod script;
+mod shares;
+pub mod template;
+
+use hookgate_delivery::breaker::ProbeOrder;
+use hookgate_delivery::item::ItemPosition;
+use hookgate_delivery::outcome::FailedAttempt;
+use hookgate_message::Received;
+use hookgate_template::program::Item;
+use input::{InputCache, with_item};
+use refetch::Refetch;
+use script::{Script, ScriptOutput};
+use template::{Rendered, RequestTemplate};
+
+/// The steps of one destination.
+#[derive(Default)]
+pub struct Reshaper {
+    /// Replaces the body with the provider's current resource.
+    pub refetch: Option<Refetch>,
+    /// Turns the event into any number of items.
+    pub transform: Option<Script>,
+    /// Builds the request for each item.
+    pub template: RequestTemplate,
+}
+
+/// The result of the steps before the template.
+pub enum Items {
+    /// The unchanged event.
+    Original,
+    /// The provider's current resource.
+    Fetched(Item),
+    /// The items that a transform has produced.
+    Transformed(ScriptOutput),
+}
+
+impl Items {
+    /// Returns whether a transform has dropped the event.
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
+    /// Returns the number of items.
+    pub fn len(&self) -> usize {
+        match self {
+            Self::Original | Self::Fetched(_) => 1,
+            Self::Transformed(ScriptOutput { items, .. }) => items.len(),
+        }
+    }
+
+    /// Returns an item as an event.
+    pub fn event<'a>(&'a self, original: &'a Received<'_>, index: usize) -> Received<'a> {
+        match self {
+            Self::Original => with_item(original, None),
+            Self::Fetched(item) => with_item(original, Some(item)),
+            Self::Transformed(ScriptOutput { items, .. }) => {
+                let mut event = with_item(original, items.get(index));
+                event.context.effect = format!("{}_{index}", original.effect()).into();
+                event
+            }
+        }
+    }
+
+    pub(crate) fn position(&self, index: usize) -> ItemPosition {
+        ItemPosition {
+            number: index + 1,
+            count: self.len(),
+        }
+    }
+
+    /// Names the item in a failure, if there are several. `ItemPosition::in_error` parses the result.
+    pub fn locate(&self, failed: FailedAttempt, index: usize) -> FailedAttempt {
+        match self.len() {
+            1 => failed,
+            _ => failed.prefixed(&format!("{}: ", self.position(index))),
+        }
+    }
+}
+
+impl Reshaper {
+    /// Runs the refetch and the transform.
+    pub async fn items(
+        &self,
+        event: &Received<'_>,
+        cache: &InputCache,
+        order: ProbeOrder,
+    ) -> Result<Items, FailedAttempt> {
+        let fetched = match &self.refetch {
+            Some(refetch) => Some(Box::pin(refetch.fetch(event, cache, order)).await?),
+            None => None,
+        };
+        self.transformed(event, fetched).await
+    }
+
+    /// Applies the transform, if there is one, to the event or to the resource that was fetched for it.
+    pub async fn transformed(
+        &self,
+        event: &Received<'_>,
+        fetched: Option<Item>,
+    ) -> Result<Items, FailedAttempt> {
+        let Some(transform) = &self.transform else {
+            return Ok(fetched.map_or(Items::Original, Items::Fetched));
+        };
+        // A transform parses the body itself, so it has nothing to share.
+        let replaced = fetched.as_ref().map(|item| with_item(event, Some(item)));
+        let mut output = transform
+            .output(replaced.as_ref().unwrap_or(event), &InputCache::default())
+            .await?;
+        if output.items.len() > 1 {
+            for (index, item) in output.items.iter_mut().enumerate() {
+                item.id
+                    .get_or_insert_with(|| format!("{}_{index}", event.id));
+            }
+        }
+        Ok(Items::Transformed(output))
+    }
+
+    /// Runs the template on one of `items`. `cache` is that of the original event.
+    pub async fn render(
+        &self,
+        items: &Items,
+        item: &Received<'_>,
+        cache: &InputCache,
+    ) -> Result<Rendered, FailedAttempt> {
+        let own = InputCache::default();
+        self.template
+            .render(
+                item,
+                if matches!(items, Items::Original) {
+                    cache
+                } else {
+                    &own
+                },
+            )
+            .await
+    }
+}

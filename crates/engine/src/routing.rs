@@ -1,0 +1,374 @@
+//! One version of a worker's destinations, routes and retry policy. A reload replaces them together.
+
+pub(crate) mod changes;
+pub(crate) mod filter;
+pub(crate) mod health;
+pub mod route;
+pub mod state;
+pub mod tenant;
+
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::hash::{BuildHasherDefault, DefaultHasher};
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::time::Duration;
+
+use changes::RouteHistory;
+use hookgate_config::problem::KeyPath;
+use hookgate_delivery::backoff::Backoff;
+use hookgate_delivery::destination::{Deliver, Destination, Destinations};
+use hookgate_message::Received;
+use rpds::HashTrieMapSync;
+use state::{DestinationLoad, StoredPause};
+use tenant::{TenantMode, TenantRouting};
+use tokio::sync::Semaphore;
+
+use crate::reshape::Reshaper;
+use crate::reshape::script::Script;
+use crate::routing::route::{Route, RouteIndex};
+
+/// What a configuration file says about a destination, apart from its settings.
+#[derive(Default)]
+pub struct Declaration {
+    /// The destination's table in the file. Empty if there is no file.
+    pub at: KeyPath,
+    /// Whether the destination belongs to a tenant.
+    pub is_owned: bool,
+    /// A digest of the settings and of the values of their secrets. A reload keeps a destination whose digest is the
+    /// same.
+    pub fingerprint: Vec<u8>,
+    /// The reason why the destination's secrets cannot be used, if they cannot.
+    pub error: Option<String>,
+    /// `None` if the destination gets events unchanged.
+    pub reshaper: Option<Box<Reshaper>>,
+    /// How long the destination must fail before a notification is sent.
+    pub notify_after: Option<Duration>,
+}
+
+/// A destination that is in use.
+pub struct ActiveDestination<D> {
+    /// The client and its circuit breaker.
+    pub destination: Destination<D>,
+    /// The settings that the engine applies itself.
+    pub declaration: Declaration,
+    /// Whether the destination has had an attempt, or was seen paused.
+    has_activity: AtomicBool,
+    /// The latest error, and the destination's number of deliveries at that time.
+    last_failure: Mutex<Option<(u64, String)>>,
+    pub(crate) load: DestinationLoad,
+    pub(crate) health: health::Health,
+    /// Whether the parking store records a pause.
+    pub stored_pause: StoredPause,
+    /// Its share of the memory for large bodies, with one permit for each byte.
+    pub(crate) large_memory: OnceLock<Semaphore>,
+}
+
+impl<D> ActiveDestination<D> {
+    /// Returns whether the destination has metric series. A tenant's destination has none while it is idle.
+    pub fn has_metrics(&self) -> bool {
+        !self.declaration.is_owned || self.has_activity()
+    }
+
+    /// Returns whether the destination has had an attempt, a pause or an open circuit. The result stays true, so that
+    /// the gauges return to zero when a pause ends.
+    pub fn has_activity(&self) -> bool {
+        if self.stored_pause.is_paused() || self.destination.breaker.is_open() {
+            self.has_activity.store(true, Relaxed);
+        }
+        self.has_activity.load(Relaxed)
+    }
+
+    /// Returns whether the destination's `refetch` is held or its circuit is open, if it has one.
+    pub fn is_refetch_suspended(&self) -> Option<bool> {
+        Some(
+            self.declaration
+                .reshaper
+                .as_ref()?
+                .refetch
+                .as_ref()?
+                .api
+                .breaker
+                .is_blocking(),
+        )
+    }
+
+    /// Records an attempt, with its error if it failed.
+    pub fn attempted(&self, error: Option<String>) {
+        self.has_activity.store(true, Relaxed);
+        if let Some(error) = error {
+            let deliveries = self.destination.breaker.deliveries();
+            *self
+                .last_failure
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner) = Some((deliveries, error));
+        }
+    }
+
+    /// Returns the latest error, unless an event has been delivered since.
+    pub fn current_error(&self) -> Option<String> {
+        let last = self
+            .last_failure
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone();
+        let last =
+            last.filter(|(deliveries, _)| *deliveries == self.destination.breaker.deliveries());
+        last.map(|(_, error)| error)
+    }
+}
+
+/// Destinations by name. The hasher has fixed keys, so that the simulation visits them in the same order in every run.
+pub type ActiveDestinations<D> =
+    HashMap<String, Arc<ActiveDestination<D>>, BuildHasherDefault<DefaultHasher>>;
+
+/// Prepares destinations for use. One without a declaration is global.
+pub fn activate<D>(
+    destinations: Destinations<D>,
+    mut declarations: BTreeMap<String, Declaration>,
+) -> ActiveDestinations<D> {
+    let all = destinations.into_iter().map(|(name, destination)| {
+        let declaration = declarations.remove(&name).unwrap_or_else(|| Declaration {
+            at: KeyPath::new(&["destinations", &name]),
+            ..Declaration::default()
+        });
+        let active = ActiveDestination {
+            destination,
+            has_activity: AtomicBool::new(false),
+            declaration,
+            last_failure: Mutex::default(),
+            load: DestinationLoad::default(),
+            health: health::Health::default(),
+            stored_pause: StoredPause::default(),
+            large_memory: OnceLock::new(),
+        };
+        (name, Arc::new(active))
+    });
+    all.collect()
+}
+
+/// Replaces `new` by its predecessor if it is unchanged, which keeps its connections, limits and circuit breaker.
+fn take_over<D>(new: &mut Arc<ActiveDestination<D>>, old: &Arc<ActiveDestination<D>>) {
+    let (was, is) = (&old.declaration, &new.declaration);
+    if was.error == is.error && was.fingerprint == is.fingerprint {
+        *new = Arc::clone(old);
+    } else {
+        new.has_activity.fetch_or(old.has_activity(), Relaxed);
+        new.stored_pause
+            .apply(old.stored_pause.is_paused(), &new.destination.breaker);
+    }
+}
+
+/// The destinations, the routes that select them, and the retry policy.
+pub struct Routing<D> {
+    /// The destinations and routes of the configuration file.
+    destinations: Arc<ActiveDestinations<D>>,
+    routes: Arc<RouteIndex>,
+    history: RouteHistory,
+    /// The names of the tenants that the file defines.
+    pub file_tenants: Arc<HashSet<String>>,
+    /// The tenants of the management API.
+    tenants: HashTrieMapSync<String, TenantRouting<D>>,
+    /// The retry policy.
+    pub backoff: Backoff,
+    /// Whether any destination enforces the provider's sequence.
+    pub(crate) has_guard: bool,
+    /// The number of reloads and changes of tenants before this version.
+    pub(crate) version: u64,
+    /// The names of the destinations that those reloads have removed.
+    pub removed: Arc<HashSet<String>>,
+}
+
+impl<D: Deliver> Routing<D> {
+    /// Combines destinations, their declarations, routes and a retry policy.
+    pub fn new(
+        destinations: Destinations<D>,
+        declarations: BTreeMap<String, Declaration>,
+        routes: RouteIndex,
+        backoff: Backoff,
+    ) -> Self {
+        let routes = Arc::new(routes);
+        Self {
+            has_guard: destinations.values().any(|to| to.call.guards_sequence()),
+            destinations: Arc::new(activate(destinations, declarations)),
+            history: RouteHistory::default().with(&routes, 0),
+            routes,
+            file_tenants: Arc::default(),
+            tenants: HashTrieMapSync::new_sync(),
+            backoff,
+            version: 0,
+            removed: Arc::default(),
+        }
+    }
+
+    /// Finds a destination of the configuration file or of a tenant.
+    pub fn get(&self, name: &str) -> Option<&Arc<ActiveDestination<D>>> {
+        self.destinations
+            .get(name)
+            .or_else(|| self.owner(name)?.destinations.get(name))
+    }
+
+    /// Returns whether a destination exists, has been removed while this worker was running, or would belong to a tenant of
+    /// the management API, whose routes are refreshed before any entry is parked.
+    pub(crate) fn knows(&self, name: &str) -> bool {
+        self.get(name).is_some() || self.removed.contains(name) || self.owner(name).is_some()
+    }
+
+    /// Returns a tenant of the management API.
+    pub fn tenant(&self, name: &str) -> Option<&TenantRouting<D>> {
+        (!self.tenants.is_empty()).then(|| self.tenants.get(name))?
+    }
+
+    /// Returns the tenant of the management API to which a destination's name belongs, whether or not the destination exists.
+    pub(crate) fn owner(&self, destination: &str) -> Option<&TenantRouting<D>> {
+        self.tenant(destination.split_once('/')?.0)
+            .filter(|_| !self.destinations.contains_key(destination))
+    }
+
+    /// Returns the next version, in which one tenant of the management API is replaced or removed.
+    pub(crate) fn with_tenant(&self, name: &str, tenant: Option<TenantRouting<D>>) -> Self {
+        let tenants = match tenant {
+            Some(mut tenant) => {
+                for (name, new) in &mut tenant.destinations {
+                    if let Some(old) = self
+                        .owner(name)
+                        .and_then(|owner| owner.destinations.get(name))
+                    {
+                        take_over(new, old);
+                    }
+                }
+                let before = self.tenant(name).unwrap_or(&tenant);
+                tenant.history = before.history.with(&tenant.routes, self.version + 1);
+                self.tenants.insert(name.to_owned(), tenant)
+            }
+            None => self.tenants.remove(name),
+        };
+        Self {
+            destinations: Arc::clone(&self.destinations),
+            routes: Arc::clone(&self.routes),
+            history: self.history.clone(),
+            file_tenants: Arc::clone(&self.file_tenants),
+            tenants,
+            backoff: self.backoff.clone(),
+            has_guard: self.has_guard,
+            version: self.version + 1,
+            removed: Arc::clone(&self.removed),
+        }
+    }
+
+    /// Returns the destinations with their names, in no particular order.
+    pub fn iter(&self) -> impl Iterator<Item = (&str, &ActiveDestination<D>)> {
+        let owned = self
+            .tenants
+            .values()
+            .flat_map(|tenant| &tenant.destinations);
+        self.destinations
+            .iter()
+            .chain(owned)
+            .map(|(name, active)| (name.as_str(), &**active))
+    }
+
+    /// Returns the destinations in the order of their names.
+    pub fn sorted(&self) -> Vec<(&str, &ActiveDestination<D>)> {
+        let mut all: Vec<_> = self.iter().collect();
+        all.sort_unstable_by_key(|(name, _)| *name);
+        all
+    }
+
+    /// Returns the names of an event's destinations before filters apply, or `None` if no route matches.
+    pub(crate) fn route(&self, event: &Received<'_>) -> Option<Vec<&str>> {
+        self.route_of(event.tenant, event.source, event.kind)
+    }
+
+    /// Like [`Self::route`], for an event with these attributes.
+    pub fn route_of(&self, tenant: &str, source: &str, kind: &str) -> Option<Vec<&str>> {
+        route::select(self.matching(tenant, source, kind).map(|(route, _)| route))
+    }
+
+    pub(crate) fn has_route(&self, tenant: &str, source: &str, kind: &str) -> bool {
+        self.matching(tenant, source, kind).next().is_some()
+    }
+
+    /// Returns whether no route matches an event, and `unmatched = "skip"` applies to it.
+    pub(crate) fn skips(&self, tenant: &str, source: &str, kind: &str) -> bool {
+        // A tenant of the file may have the name of a deleted one.
+        let own = || {
+            self.tenant(tenant)
+                .filter(|own| own.mode != TenantMode::Discard)
+        };
+        !self.has_route(tenant, source, kind)
+            && self
+                .routes
+                .skips_unmatched(own().map(|own| &*own.routes), tenant, source, kind)
+    }
+
+    fn matching<'a>(
+        &'a self,
+        tenant: &str,
+        source: &str,
+        kind: &str,
+    ) -> impl Iterator<Item = (&'a Route, Option<&'a Script>)> {
+        let own = self
+            .tenant(tenant)
+            .map(|own| own.routes.matching(tenant, source, kind));
+        self.routes
+            .matching(tenant, source, kind)
+            .chain(own.into_iter().flatten())
+    }
+
+    /// Returns whether any route can match notifications.
+    pub fn has_subscribers(&self) -> bool {
+        self.routes.names_notifications
+            || self
+                .tenants
+                .values()
+                .any(|tenant| tenant.routes.names_notifications)
+    }
+
+    pub(crate) fn has_several_destinations(&self) -> bool {
+        self.destinations.len() > 1 || !self.tenants.is_empty()
+    }
+
+    /// Returns `retry.max_age`, if any destination has that limit.
+    pub fn max_age(&self) -> Option<Duration> {
+        self.iter()
+            .find_map(|(_, to)| to.destination.call.max_age())
+    }
+
+    /// Returns each destination whose secrets cannot be used, unless that is already so in `before`.
+    pub fn newly_unavailable(&self, before: Option<&Self>) -> Vec<(&str, &Declaration)> {
+        let has_error = |active: &ActiveDestination<D>| active.declaration.error.is_some();
+        let had_error = |name| {
+            before
+                .and_then(|before| before.get(name))
+                .is_some_and(|old| has_error(old))
+        };
+        let all = self.sorted().into_iter();
+        let all = all.filter(|(name, active)| has_error(active) && !had_error(name));
+        all.map(|(name, active)| (name, &active.declaration))
+            .collect()
+    }
+
+    /// Makes this the successor of `before`. Takes over the tenants of the management API, and each destination that is
+    /// unchanged. A destination that works is also kept if its successor's secrets cannot be used.
+    pub(crate) fn inherit(&mut self, before: &Self) {
+        (self.version, self.tenants) = (before.version + 1, before.tenants.clone());
+        self.history = before.history.with(&self.routes, self.version);
+        let known = before.removed.iter().chain(before.destinations.keys());
+        self.removed = Arc::new(
+            known
+                .filter(|name| !self.destinations.contains_key(*name))
+                .cloned()
+                .collect(),
+        );
+        for (name, new) in Arc::make_mut(&mut self.destinations) {
+            match before.get(name) {
+                Some(old) if old.declaration.error.is_none() && new.declaration.error.is_some() => {
+                    *new = Arc::clone(old);
+                }
+                Some(old) => take_over(new, old),
+                None => {}
+            }
+        }
+    }
+}

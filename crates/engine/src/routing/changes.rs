@@ -1,0 +1,210 @@
+//! Remembers a worker's latest routes, to establish what a change has done to an event that was routed before it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use hookgate_delivery::clock::wall_ms;
+use hookgate_delivery::destination::Deliver;
+use hookgate_delivery::parking::backlog::record::EntryRoute;
+use hookgate_delivery::parking::backlog::route_check::SourceRoutes;
+
+use super::Routing;
+use crate::routing::route::{Route, RouteIndex, select};
+
+/// The number of versions that are kept, for the file and for each tenant of the management API.
+const MAX_VERSIONS: usize = 8;
+
+#[derive(Clone)]
+struct RouteVersion {
+    /// The first [`Routing::version`] with these routes.
+    since: u64,
+    loaded_at: u64,
+    index: Arc<RouteIndex>,
+}
+
+/// The versions of the file's routes, or of one tenant's. The current one is last.
+#[derive(Clone, Default)]
+pub struct RouteHistory(Arc<[RouteVersion]>);
+
+impl RouteHistory {
+    /// Returns the history after `index` has been loaded. A change of filters alone is no new version.
+    pub(super) fn with(&self, index: &Arc<RouteIndex>, since: u64) -> Self {
+        let mut versions = self.0.to_vec();
+        let index = Arc::clone(index);
+        match versions.last_mut() {
+            Some(last) if last.index.has_same_routes(&index) => last.index = index,
+            _ => versions.push(RouteVersion {
+                since,
+                loaded_at: wall_ms(),
+                index,
+            }),
+        }
+        Self(versions[versions.len().saturating_sub(MAX_VERSIONS)..].into())
+    }
+
+    fn at(&self, version: u64) -> Option<&RouteVersion> {
+        self.0.iter().rfind(|routes| routes.since <= version)
+    }
+}
+
+/// The routes that applied to a tenant between two changes: the file's, and its own if the API defines it.
+struct Period<'a>(Vec<&'a RouteVersion>);
+
+impl<'a> Period<'a> {
+    fn loaded_at(&self) -> u64 {
+        self.0.iter().fold(0, |at, part| at.max(part.loaded_at))
+    }
+
+    fn routes(&self, tenant: &str) -> impl Iterator<Item = &'a Route> {
+        let all = self
+            .0
+            .iter()
+            .flat_map(move |part| part.index.of_tenant(tenant));
+        all.map(|(_, route)| route)
+    }
+
+    /// Returns the destinations of an event's routes, sorted.
+    fn matched(&self, event: &EntryRoute) -> Vec<&'a str> {
+        let routes = self.routes(&event.tenant);
+        let matching = routes.filter(|route| route.fits(&event.tenant, &event.source, &event.kind));
+        let mut names = select(matching).unwrap_or_default();
+        names.sort_unstable();
+        names
+    }
+
+    /// Returns the patterns for sources and types of a destination's routes.
+    fn patterns(&self, tenant: &str, destination: &str) -> BTreeSet<(&'a str, &'a str)> {
+        self.routes(tenant)
+            .filter(|route| route.to.iter().any(|name| name == destination))
+            .map(|route| (&*route.source, &*route.kind))
+            .collect()
+    }
+}
+
+/// The destinations that have taken the place of another for an event.
+#[derive(Debug, Default)]
+pub(crate) struct Replacement<'a> {
+    pub successors: Vec<&'a str>,
+    /// False if this worker has not seen the change. The successors may then have been added by an unrelated one.
+    pub is_certain: bool,
+}
+
+/// Returns the names that are not in `known`.
+pub(crate) fn without<'a>(names: &[&'a str], known: &[impl AsRef<str>]) -> Vec<&'a str> {
+    let is_new = |name: &&str| !known.iter().any(|other| other.as_ref() == *name);
+    names.iter().copied().filter(is_new).collect()
+}
+
+impl<D: Deliver> Routing<D> {
+    fn histories(&self, tenant: &str) -> impl Iterator<Item = &RouteHistory> {
+        let own = self.tenant(tenant).map(|own| &own.history);
+        std::iter::once(&self.history).chain(own)
+    }
+
+    /// Returns `None` if the tenant's routes in that version are not known.
+    fn period(&self, tenant: &str, version: u64) -> Option<Period<'_>> {
+        let parts = self.histories(tenant).map(|history| history.at(version));
+        parts.collect::<Option<_>>().map(Period)
+    }
+
+    /// Returns the known periods that began with `version` or later, in order.
+    fn periods_from(&self, tenant: &str, version: u64) -> Vec<Period<'_>> {
+        let all = self.histories(tenant).flat_map(|history| history.0.iter());
+        let starts: BTreeSet<_> = all.map(|routes| routes.since).collect();
+        let later = starts.range(version..);
+        later
+            .filter_map(|since| self.period(tenant, *since))
+            .collect()
+    }
+
+    /// Returns whether a destination's routes for a tenant may have changed after `version`. Filters do not count.
+    pub(crate) fn has_changed(&self, version: u64, tenant: &str, destination: &str) -> bool {
+        self.period(tenant, version).is_none_or(|before| {
+            self.periods_from(tenant, version + 1).iter().any(|after| {
+                after.patterns(tenant, destination) != before.patterns(tenant, destination)
+            })
+        })
+    }
+
+    /// Returns whether this worker has seen a destination's routes for a tenant change after a time.
+    pub(crate) fn has_changed_after(&self, time: u64, tenant: &str, destination: &str) -> bool {
+        self.periods_from(tenant, 0).windows(2).any(|pair| {
+            pair[1].loaded_at() > time
+                && pair[0].patterns(tenant, destination) != pair[1].patterns(tenant, destination)
+        })
+    }
+
+    /// Summarizes the current routes of a source.
+    pub(crate) fn source_routes(&self, tenant: &str, source: &str) -> SourceRoutes<'_> {
+        let period = self
+            .period(tenant, self.version)
+            .unwrap_or(Period(Vec::new()));
+        let mut types = BTreeMap::<_, BTreeSet<_>>::new();
+        for route in period
+            .routes(tenant)
+            .filter(|route| route.fits_source(source))
+        {
+            for name in &route.to {
+                types
+                    .entry(name.as_str())
+                    .or_default()
+                    .extend(route.kinds());
+            }
+        }
+        SourceRoutes::new(types, period.loaded_at())
+    }
+
+    /// Returns whether a route with `to = []` matches an event.
+    pub(crate) fn drops(&self, event: &EntryRoute) -> bool {
+        self.matching(&event.tenant, &event.source, &event.kind)
+            .any(|(route, _)| route.to.is_empty())
+    }
+
+    /// Returns the replacement of `destination` for an event that was routed to it at the time `routed_at`. `known` are the
+    /// destinations whose routes matched then, sorted.
+    pub(crate) fn replacement(
+        &self,
+        event: &EntryRoute,
+        known: &[&str],
+        routed_at: u64,
+        destination: &str,
+    ) -> Replacement<'_> {
+        let periods = self.periods_from(&event.tenant, 0);
+        let matched: Vec<_> = periods.iter().map(|period| period.matched(event)).collect();
+        let Some(current) = matched.last().filter(|names| !names.contains(&destination)) else {
+            return Replacement::default();
+        };
+        let last_match = matched
+            .iter()
+            .rposition(|names| names.contains(&destination));
+        let (before, change, is_certain) = match last_match {
+            Some(index)
+                if routed_at <= periods[index + 1].loaded_at()
+                    || matched[..=index].iter().any(|names| names == known) =>
+            {
+                (&matched[index][..], index + 1, true)
+            }
+            // Another worker has routed the event since, with routes that this one has never had.
+            Some(_) => (known, matched.len() - 1, false),
+            None => (known, 0, false),
+        };
+        let mut successors = without(&matched[change], before);
+        // A successor may have been replaced in turn.
+        for pair in matched[change..].windows(2) {
+            let removed = without(&pair[0], &pair[1]);
+            let added = without(&pair[1], &pair[0]);
+            if !added.is_empty() && successors.iter().any(|name| removed.contains(name)) {
+                successors = without(&successors, &removed);
+                successors.extend(added);
+            }
+        }
+        Replacement {
+            successors: current
+                .iter()
+                .copied()
+                .filter(|name| successors.contains(name))
+                .collect(),
+            is_certain,
+        }
+    }
+}

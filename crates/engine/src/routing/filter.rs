@@ -1,0 +1,174 @@
+//! Applies the filters of routes.
+//!
+//! Routing never waits for a filter. If one is slow, fails or needs a body from the payload store, its destination stays
+//! selected, and the filter runs in that destination's attempt, where it delays no other.
+
+use std::time::Duration;
+
+use hookgate_delivery::destination::Deliver;
+use hookgate_delivery::parking::backlog::record::EntryRoute;
+use hookgate_message::Received;
+use tokio::time::Instant;
+
+use super::Routing;
+use crate::reshape::input::InputCache;
+use crate::reshape::script::{Script, digest_of};
+
+/// No further filter of an event starts on the current thread after this time.
+const TIME_LIMIT: Duration = Duration::from_millis(10);
+
+/// The multiplier of the 64-bit FNV hash.
+const FNV_PRIME: u64 = 0x0100_0000_01b3;
+
+/// The destinations of an event's matching routes.
+#[derive(Default)]
+pub struct FilterResult<'a> {
+    pub(crate) selected: Vec<&'a str>,
+    pub(crate) excluded: Vec<&'a str>,
+    /// The selected destinations whose filters have yet to run.
+    pub(crate) undecided: Vec<&'a str>,
+}
+
+/// Returns whether there are no filters or one of them passes, if that can be decided at once. `cache` is `None` for an event
+/// whose body is in the payload store.
+pub(crate) fn decide(
+    filters: &[Script],
+    event: &Received<'_>,
+    cache: Option<&InputCache>,
+    began: Instant,
+) -> Option<bool> {
+    let mut result = Some(filters.is_empty());
+    for filter in filters {
+        let can_run = (cache.is_some() || !filter.reads_body) && began.elapsed() < TIME_LIMIT;
+        match can_run
+            .then(|| filter.passes_now(event, cache.unwrap_or(&InputCache::default())))
+            .flatten()
+        {
+            Some(true) => return Some(true),
+            Some(false) => {}
+            None => result = None,
+        }
+    }
+    result
+}
+
+impl<D: Deliver> Routing<D> {
+    pub(crate) fn has_filters(&self, tenant: &str) -> bool {
+        !self.routes.filters.is_empty()
+            || self
+                .tenant(tenant)
+                .is_some_and(|own| !own.routes.filters.is_empty())
+    }
+
+    /// Returns the filters of which one must pass for a destination. There are none if a route without a filter selects it.
+    pub fn filters(&self, event: &Received<'_>, destination: &str) -> Vec<Script> {
+        if !self.has_filters(event.tenant) {
+            return Vec::new();
+        }
+        let routes = self.matching(event.tenant, event.source, event.kind);
+        let routes = routes.filter(|(route, _)| route.to.iter().any(|name| name == destination));
+        routes
+            .map(|(_, filter)| filter.cloned())
+            .collect::<Option<_>>()
+            .unwrap_or_default()
+    }
+
+    pub(crate) fn filters_digest(&self, event: &Received<'_>, destination: &str) -> u64 {
+        digest_of(&self.filters(event, destination))
+    }
+
+    /// Returns a digest of a destination's name and its filters for an event.
+    fn named_digest(&self, event: &Received<'_>, name: &str) -> u64 {
+        name.bytes()
+            .fold(self.filters_digest(event, name), |digest, byte| {
+                (digest ^ u64::from(byte)).wrapping_mul(FNV_PRIME)
+            })
+    }
+
+    /// Returns a number that changes when an event's destinations other than `destination`, or their filters, do.
+    fn others_digest(&self, event: &Received<'_>, destination: &str) -> u64 {
+        let names = self.route(event).unwrap_or_default();
+        let others = names.into_iter().filter(|name| *name != destination);
+        others
+            .map(|name| self.named_digest(event, name))
+            .fold(0, u64::wrapping_add)
+    }
+
+    /// Returns whether another destination was undecided beside an undecided entry, and still has the same filters.
+    pub(crate) fn is_unchanged_for(
+        &self,
+        route: &EntryRoute,
+        event: &Received<'_>,
+        other: &str,
+    ) -> bool {
+        route.undecided.contains(&self.named_digest(event, other))
+    }
+
+    /// Returns whether a late verdict on an entry agrees with the verdicts at the other destinations. They all follow the old
+    /// configuration if the entry's own filters are unchanged, and the new one if nothing else has changed.
+    pub(crate) fn is_consistent(
+        &self,
+        route: &EntryRoute,
+        event: &Received<'_>,
+        destination: &str,
+    ) -> bool {
+        route.pending_filters == Some(self.filters_digest(event, destination))
+            || route.other_filters == Some(self.others_digest(event, destination))
+    }
+
+    /// Completes the route of a new entry. An undecided destination may never get the event, so no entry may rely on it.
+    pub(crate) fn note_undecided(
+        &self,
+        route: &mut EntryRoute,
+        event: &Received<'_>,
+        destination: &str,
+        undecided: &[&str],
+    ) {
+        route
+            .others
+            .retain(|other| !undecided.contains(&other.as_str()));
+        route.has_passed = !undecided.contains(&destination);
+        if !route.has_passed {
+            route.pending_filters = Some(self.filters_digest(event, destination));
+            route.undecided = undecided
+                .iter()
+                .map(|name| self.named_digest(event, name))
+                .collect();
+            route.other_filters = Some(self.others_digest(event, destination));
+        }
+    }
+
+    /// Routes an event, and applies the filters that can be decided at once. Returns `None` if no route matches.
+    pub fn filter(
+        &self,
+        event: &Received<'_>,
+        cache: Option<&InputCache>,
+    ) -> Option<FilterResult<'_>> {
+        let mut result = FilterResult {
+            selected: self.route(event)?,
+            ..FilterResult::default()
+        };
+        if self.has_filters(event.tenant) {
+            let began = Instant::now();
+            result.selected.retain(|name| {
+                let passes = decide(&self.filters(event, name), event, cache, began);
+                match passes {
+                    Some(true) => {}
+                    Some(false) => result.excluded.push(name),
+                    None => result.undecided.push(name),
+                }
+                passes != Some(false)
+            });
+            let reshapes = |name: &&str| {
+                self.get(name)
+                    .is_some_and(|to| to.declaration.reshaper.is_some())
+            };
+            if let Some(cache) = cache
+                .filter(|_| result.undecided.is_empty() && !result.selected.iter().any(reshapes))
+            {
+                cache.clear();
+            }
+        }
+        Some(result)
+    }
+}

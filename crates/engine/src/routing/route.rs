@@ -1,0 +1,299 @@
+//! Selects an event's destinations by matching its tenant, source and type against patterns in which `*` matches any
+//! text.
+
+pub mod unmatched;
+
+use std::collections::HashMap;
+
+use hookgate_delivery::pattern::fits;
+use unmatched::UnmatchedRules;
+
+use crate::reshape::script::Script;
+
+/// The source of notifications, and the tenant of those that concern no tenant. It is not a valid name for either.
+pub const SYSTEM: &str = "_hookgate";
+
+/// Separates the patterns of a list in the fields of [`Route`], which are released as strings.
+pub const LIST_SEPARATOR: char = '\n';
+
+/// The start of the type of each notification.
+pub const NOTIFICATION_PREFIX: &str = "hookgate.";
+
+/// A routing rule. An event is delivered to the destinations of all routes that match it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Route {
+    /// A pattern for the tenant's name.
+    pub tenant: String,
+    /// A pattern for the source's name, or several on separate lines.
+    pub source: String,
+    /// A pattern for the event type, or several on separate lines.
+    pub kind: String,
+    /// The names of the destinations. Use an empty list to acknowledge and drop matching events.
+    pub to: Vec<String>,
+}
+
+impl Route {
+    /// Creates a route that sends all events to one destination.
+    pub fn all_to(name: &str) -> Self {
+        Self {
+            tenant: "*".into(),
+            source: "*".into(),
+            kind: "*".into(),
+            to: vec![name.into()],
+        }
+    }
+
+    /// Returns the source patterns.
+    #[doc(hidden)]
+    pub fn sources(&self) -> impl Iterator<Item = &str> {
+        self.source.split(LIST_SEPARATOR)
+    }
+
+    /// Returns the type patterns.
+    #[doc(hidden)]
+    pub fn kinds(&self) -> impl Iterator<Item = &str> {
+        self.kind.split(LIST_SEPARATOR)
+    }
+
+    /// Returns the type patterns that are not for notifications.
+    #[doc(hidden)]
+    pub fn provider_kinds(&self) -> impl Iterator<Item = &str> {
+        self.kinds()
+            .filter(|kind| !kind.starts_with(NOTIFICATION_PREFIX))
+    }
+
+    /// Returns whether the route can match notifications. A route for all types does not.
+    #[doc(hidden)]
+    pub fn names_notifications(&self) -> bool {
+        self.kinds()
+            .any(|kind| kind.starts_with(NOTIFICATION_PREFIX))
+    }
+
+    /// Returns whether a source pattern matches.
+    #[doc(hidden)]
+    pub fn names_source(&self, source: &str) -> bool {
+        self.sources().any(|pattern| fits(pattern, source))
+    }
+
+    /// Returns whether a type pattern matches. A notification matches only patterns that are meant for notifications.
+    #[doc(hidden)]
+    pub fn fits_type(&self, source: &str, kind: &str) -> bool {
+        self.kinds().any(|pattern| {
+            fits(pattern, kind) && (source != SYSTEM || pattern.starts_with(NOTIFICATION_PREFIX))
+        })
+    }
+
+    /// Returns whether the route can match any event of a source.
+    pub(crate) fn fits_source(&self, source: &str) -> bool {
+        self.names_source(source) && (source != SYSTEM || self.names_notifications())
+    }
+
+    pub(crate) fn fits(&self, tenant: &str, source: &str, kind: &str) -> bool {
+        fits(&self.tenant, tenant) && self.names_source(source) && self.fits_type(source, kind)
+    }
+}
+
+/// Returns the destinations of all matching routes, in order and without duplicates. Returns `None` if no route
+/// matches.
+pub fn destinations<'a>(
+    routes: &'a [Route],
+    tenant: &str,
+    source: &str,
+    kind: &str,
+) -> Option<Vec<&'a str>> {
+    select(
+        routes
+            .iter()
+            .filter(|route| route.fits(tenant, source, kind)),
+    )
+}
+
+/// Returns the destinations of the matching routes, in order and without duplicates, or `None` if there are no routes.
+pub(crate) fn select<'a>(matching: impl Iterator<Item = &'a Route>) -> Option<Vec<&'a str>> {
+    let mut fitting = matching.peekable();
+    fitting.peek()?;
+    let mut all: Vec<&str> = Vec::new();
+    for name in fitting.flat_map(|route| &route.to) {
+        if !all.contains(&name.as_str()) {
+            all.push(name);
+        }
+    }
+    Some(all)
+}
+
+/// A route with its `when`.
+pub type FilteredRoute = (Route, Option<Script>);
+
+/// Routes, indexed so that an event is compared only with the routes that can apply to its tenant.
+#[derive(Default)]
+pub struct RouteIndex {
+    routes: Vec<Route>,
+    /// The filters, by the position of their routes.
+    pub(crate) filters: HashMap<usize, Script>,
+    pub(crate) names_notifications: bool,
+    /// The rules for events that no route matches.
+    pub unmatched: UnmatchedRules,
+    /// The positions of the routes that name one tenant, by tenant.
+    by_tenant: HashMap<String, Vec<usize>>,
+    /// The positions of the routes whose tenant pattern contains `*`.
+    shared: Vec<usize>,
+}
+
+impl RouteIndex {
+    /// Indexes routes that have no filters.
+    pub fn new(routes: Vec<Route>) -> Self {
+        let mut index = Self::default();
+        for (position, route) in routes.iter().enumerate() {
+            match route.tenant.contains('*') {
+                true => index.shared.push(position),
+                false => index
+                    .by_tenant
+                    .entry(route.tenant.clone())
+                    .or_default()
+                    .push(position),
+            }
+        }
+        index.names_notifications = routes.iter().any(Route::names_notifications);
+        Self { routes, ..index }
+    }
+
+    /// Indexes routes together with their filters.
+    pub fn with_filters(routes: impl IntoIterator<Item = FilteredRoute>) -> Self {
+        let (routes, filters): (Vec<_>, Vec<_>) = routes.into_iter().unzip();
+        let filters = filters
+            .into_iter()
+            .enumerate()
+            .filter_map(|(position, filter)| Some((position, filter?)));
+        Self {
+            filters: filters.collect(),
+            ..Self::new(routes)
+        }
+    }
+
+    /// Compares the routes, but not their filters.
+    pub(crate) fn has_same_routes(&self, other: &Self) -> bool {
+        self.routes == other.routes
+    }
+
+    /// Returns the position and the route of each route that matches the tenant, in order.
+    pub fn of_tenant<'a>(&'a self, tenant: &str) -> impl Iterator<Item = (usize, &'a Route)> {
+        let mut own = self
+            .by_tenant
+            .get(tenant)
+            .map_or(&[][..], Vec::as_slice)
+            .iter()
+            .peekable();
+        let shared = self
+            .shared
+            .iter()
+            .filter(move |position| fits(&self.routes[**position].tenant, tenant));
+        let mut shared = shared.peekable();
+        std::iter::from_fn(move || {
+            let position = match (own.peek(), shared.peek()) {
+                (Some(own), Some(earlier)) if earlier < own => shared.next(),
+                (Some(_), _) => own.next(),
+                (None, _) => shared.next(),
+            };
+            position.map(|&position| (position, &self.routes[position]))
+        })
+    }
+
+    /// Returns the routes that match an event's attributes, in order, with their filters.
+    pub fn matching<'a>(
+        &'a self,
+        tenant: &str,
+        source: &str,
+        kind: &str,
+    ) -> impl Iterator<Item = (&'a Route, Option<&'a Script>)> {
+        let routes = self
+            .of_tenant(tenant)
+            .filter(move |(_, route)| route.names_source(source) && route.fits_type(source, kind));
+        routes.map(|(position, route)| (route, self.filters.get(&position)))
+    }
+}
+
+/// Returns whether `pattern` can match a type that starts with the plugin's name and a dot.
+pub fn can_match(pattern: &str, plugin: &str) -> bool {
+    pattern
+        .strip_prefix(plugin)
+        .is_some_and(|rest| rest.starts_with('.'))
+        || pattern
+            .split_once('*')
+            .is_some_and(|(head, _)| plugin.starts_with(head))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_list_matches_like_its_patterns_and_a_star_in_it_matches_no_notification() {
+        let route = Route {
+            source: "shop\n*e".into(),
+            kind: "*.parked\nhookgate.source.*".into(),
+            ..Route::all_to("app")
+        };
+        for (source, kind, expected) in [
+            ("shop", "hmac.parked", true),
+            ("stripe", "stripe.parked", true),
+            ("github", "github.parked", false),
+            ("shop", "hmac.paid", false),
+            (SYSTEM, "hookgate.source.rejecting", true),
+            (SYSTEM, "hookgate.key.parked", false),
+        ] {
+            assert_eq!(
+                route.fits("acme", source, kind),
+                expected,
+                "{source} {kind}"
+            );
+        }
+    }
+
+    #[test]
+    fn all_routes_that_fit_count_and_none_is_told_apart_from_nothing() {
+        let route = |source: &str, to: &[&str]| Route {
+            tenant: "*".into(),
+            source: source.into(),
+            kind: "*".into(),
+            to: to.iter().map(|name| (*name).to_owned()).collect(),
+        };
+        let routes = [
+            route("gh", &["a", "b"]),
+            route("g*", &["b", "c"]),
+            route("noise", &[]),
+        ];
+        let of = |source| destinations(&routes, "t", source, "k");
+        assert_eq!(of("gh"), Some(vec!["a", "b", "c"]));
+        assert_eq!(of("noise"), Some(vec![]));
+        assert_eq!(of("stripe"), None);
+    }
+
+    #[test]
+    fn the_index_selects_the_same_destinations_in_the_same_order_as_a_scan() {
+        let mut random = fastrand::Rng::with_seed(7);
+        let mut pattern = || {
+            random
+                .choice(["a", "ab", "b", "a*", "*b", "*"])
+                .unwrap()
+                .to_owned()
+        };
+        for count in (0..8).cycle().take(400) {
+            let route = |n: usize| Route {
+                tenant: pattern(),
+                source: pattern(),
+                kind: pattern(),
+                to: vec![(n % 5).to_string()],
+            };
+            let routes: Vec<_> = (0..count).map(route).collect();
+            let index = RouteIndex::new(routes.clone());
+            for tenant in ["a", "ab", "b", "c"] {
+                let scanned = destinations(&routes, tenant, "ab", "a");
+                assert_eq!(
+                    select(index.matching(tenant, "ab", "a").map(|(route, _)| route)),
+                    scanned,
+                    "{tenant} {routes:?}"
+                );
+            }
+        }
+    }
+}

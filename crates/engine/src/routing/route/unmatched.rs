@@ -1,0 +1,82 @@
+//! Decides whether an event that no route matches is skipped or parked.
+//!
+//! Only a route that selects other types of the same source shows that the event is unwanted. Without one, a route is
+//! probably missing, and the event must wait for it.
+
+use std::collections::HashMap;
+
+use serde::Deserialize;
+
+use super::{RouteIndex, SYSTEM, can_match};
+
+/// The handling of an event whose source has a route, but whose type has none.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Unmatched {
+    /// The event parks its key.
+    #[default]
+    Park,
+    /// The event is recorded as filtered.
+    Skip,
+}
+
+/// A tenant's settings for events that no route matches.
+#[derive(Clone, Copy, Default)]
+pub struct TenantRule {
+    /// The tenant's own `unmatched`.
+    pub unmatched: Option<Unmatched>,
+    /// Whether the tenant has destinations of its own.
+    pub has_destinations: bool,
+}
+
+/// The settings that accompany the routes of a [`RouteIndex`].
+#[derive(Default)]
+pub struct UnmatchedRules {
+    /// The value for tenants that do not set one.
+    pub default: Unmatched,
+    /// The rules by tenant name.
+    pub tenants: HashMap<String, TenantRule>,
+    /// The number of global routes, which precede those of tenants.
+    pub global_routes: usize,
+}
+
+impl RouteIndex {
+    /// Returns a tenant's setting. `own` has its routes, if the management API defines it.
+    pub fn unmatched_for(&self, own: Option<&Self>, tenant: &str) -> Unmatched {
+        let rule = own.unwrap_or(self).tenant_rule(tenant);
+        rule.unmatched.unwrap_or(self.unmatched.default)
+    }
+
+    fn tenant_rule(&self, tenant: &str) -> TenantRule {
+        self.unmatched
+            .tenants
+            .get(tenant)
+            .copied()
+            .unwrap_or_default()
+    }
+
+    /// Returns whether an event is skipped if no route matches it. `kind` may also be the name of the source's plugin.
+    pub fn skips_unmatched(
+        &self,
+        own: Option<&Self>,
+        tenant: &str,
+        source: &str,
+        kind: &str,
+    ) -> bool {
+        if source == SYSTEM || self.unmatched_for(own, tenant) == Unmatched::Park {
+            return false;
+        }
+        let plugin = kind.split('.').next().unwrap_or_default();
+        // The operator's routes say nothing about the events that a tenant wants at its own destinations.
+        let counts_global = !own.unwrap_or(self).tenant_rule(tenant).has_destinations;
+        own.into_iter().chain([self]).any(|index| {
+            index.of_tenant(tenant).any(|(position, route)| {
+                (counts_global || position >= index.unmatched.global_routes)
+                    && route.names_source(source)
+                    && route
+                        .provider_kinds()
+                        .any(|pattern| can_match(pattern, plugin))
+            })
+        })
+    }
+}

@@ -1,0 +1,296 @@
+//! Generates a scenario from a seed.
+//!
+//! Each seed uses only some kinds of actions. Most faults excuse a repeat or a delay, so a scenario with all of them would
+//! check little besides the absence of losses.
+
+use std::time::Duration;
+
+use fastrand::Rng;
+use hookgate_delivery::parking::command::CommandKind;
+
+use super::routes::{FIXED, MOVABLE, Rule, Sample, Table};
+use crate::routing::tenant::TenantMode;
+
+/// Returns the number of requests that an event causes at a destination.
+pub fn item_count(event: usize, destination: &str) -> usize {
+    match (destination, event % 4) {
+        ("parts", 0) => 0,
+        ("parts", _) => 3,
+        _ => 1,
+    }
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Health {
+    #[default]
+    Up,
+    Slow,
+    Down,
+    /// Down, with `Retry-After`.
+    Overloaded,
+    /// Responds with 429 and `Retry-After`, to the requests whose number is a multiple of this one.
+    Limiting(usize),
+    /// Rejects some of the events.
+    Rejecting,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub enum Action {
+    Send(usize),
+    SetHealth(&'static str, Health),
+    SetPaused(&'static str, bool),
+    /// Changes the routes of all workers.
+    Route(Table),
+    /// Changes the routes of one worker, and of those that start later.
+    RouteOne(usize, Table),
+    /// Stops a worker gracefully, and starts it again.
+    Restart(usize),
+    /// Kills a worker now, or after a number of writes. It then starts again.
+    Kill(usize, Option<u32>),
+    /// Suspends a worker after a number of writes.
+    Suspend(usize, u32, Duration),
+    /// Makes a worker's calls to the stores and the queue fail at random.
+    FailCalls(usize, Duration),
+    /// Moves the wall clock by this many seconds.
+    StepClock(i64),
+    /// Runs a command on all parked keys, at one destination or at all of them.
+    Command(CommandKind, Option<&'static str>),
+    /// `None` makes the tenant unknown.
+    SetTenant(Option<TenantMode>),
+}
+
+impl Action {
+    /// Returns whether the action can make a lease end while its holder is still running.
+    pub fn breaks_leases(&self) -> bool {
+        matches!(
+            self,
+            Self::Suspend(..) | Self::FailCalls(..) | Self::StepClock(1..)
+        )
+    }
+
+    /// Returns whether a worker forgets its earlier routes.
+    pub fn forgets_routes(&self) -> bool {
+        matches!(
+            self,
+            Self::Kill(..) | Self::Restart(_) | Self::SetTenant(None)
+        )
+    }
+}
+
+#[derive(Debug, Clone, Copy)]
+pub struct Setup {
+    pub workers: usize,
+    /// Whether the management API defines the tenant.
+    pub has_api: bool,
+    pub max_in_flight: usize,
+    pub max_receives: u32,
+    pub latency: u64,
+    pub table: Table,
+}
+
+pub struct Scenario {
+    pub seed: u64,
+    pub setup: Setup,
+    pub events: Vec<Sample>,
+    /// Each action with the time that passes after it.
+    pub actions: Vec<(Action, Duration)>,
+}
+
+struct Generator {
+    random: Rng,
+    setup: Setup,
+    table: Table,
+}
+
+/// Makes one kind of action.
+type Maker = fn(&mut Generator) -> Action;
+
+/// Each kind of action, with the percentage of seeds that use it and its weight in them.
+const KINDS: [(u8, usize, Maker); 11] = [
+    (90, 4, Generator::health),
+    (40, 2, |g| Action::SetPaused(g.destination(), g.chance(70))),
+    (80, 3, |g| Action::Route(g.next_table())),
+    (25, 3, |g| Action::RouteOne(g.worker(), g.next_table())),
+    (15, 1, |g| Action::Restart(g.worker())),
+    (30, 2, |g| {
+        Action::Kill(g.worker(), g.pick([None, Some(0), Some(1), Some(4)]))
+    }),
+    (15, 2, |g| {
+        Action::Suspend(g.worker(), g.random.u32(..4), g.length())
+    }),
+    (15, 1, |g| Action::FailCalls(g.worker(), g.length())),
+    (15, 1, |g| {
+        Action::StepClock(g.pick([-3600, -3600, -20, 60]))
+    }),
+    (35, 2, Generator::command),
+    (60, 2, Generator::tenant),
+];
+
+impl Generator {
+    fn pick<T, const N: usize>(&mut self, choices: [T; N]) -> T {
+        self.random.choice(choices).unwrap()
+    }
+
+    fn chance(&mut self, percent: u8) -> bool {
+        self.random.u8(..100) < percent
+    }
+
+    fn worker(&mut self) -> usize {
+        self.random.usize(..self.setup.workers)
+    }
+
+    fn length(&mut self) -> Duration {
+        Duration::from_secs(self.pick([3, 25]))
+    }
+
+    fn destination(&mut self) -> &'static str {
+        let names = if self.chance(80) { MOVABLE } else { FIXED };
+        self.pick(names)
+    }
+
+    fn health(&mut self) -> Action {
+        use Health::{Down, Limiting, Overloaded, Rejecting, Slow, Up};
+        let limiting = Limiting(self.pick([1, 3]));
+        let health = self.pick([
+            Up, Up, Slow, Down, Down, Overloaded, limiting, limiting, Rejecting,
+        ]);
+        Action::SetHealth(self.destination(), health)
+    }
+
+    fn command(&mut self) -> Action {
+        use CommandKind::{Drop, Retry, Skip, Stop};
+        let kind = self.pick([Retry, Retry, Retry, Skip, Drop, Stop]);
+        Action::Command(kind, self.chance(40).then(|| self.destination()))
+    }
+
+    fn tenant(&mut self) -> Action {
+        if !self.setup.has_api {
+            return self.health();
+        }
+        Action::SetTenant(match self.random.u8(..20) {
+            0 => Some(TenantMode::Discard),
+            1..4 => None,
+            4..11 => Some(TenantMode::Hold),
+            _ => Some(TenantMode::Deliver),
+        })
+    }
+
+    fn rule(&mut self) -> Rule {
+        match self.random.u8(..20) {
+            0 => Rule::Removed,
+            1..6 => Rule::Unrouted,
+            6..9 => Rule::UNUSED,
+            _ => {
+                let filter = self.chance(20).then(|| self.random.usize(..2));
+                Rule::Types(self.pick(["", "", "x", "y"]), filter)
+            }
+        }
+    }
+
+    fn next_table(&mut self) -> Table {
+        let one = self.random.usize(..3);
+        match self.random.u8(..20) {
+            0 => self.table.drops ^= true,
+            1..4 => self.table.movable = std::array::from_fn(|_| self.rule()),
+            4..10 => self.table.movable[one] = self.rule(),
+            _ => self.table.movable.swap(one, (one + 1) % 3),
+        }
+        self.table
+    }
+}
+
+impl Scenario {
+    pub fn new(seed: u64) -> Self {
+        let mut random = Rng::with_seed(seed);
+        let other = random.choice([Rule::Unrouted, Rule::UNUSED, Rule::Types("y", None)]);
+        let table = Table {
+            movable: [Rule::ALL, other.unwrap(), Rule::Unrouted],
+            has_fixed: [random.bool(), random.bool(), random.u8(..3) == 0],
+            drops: false,
+            skips: seed % 2 == 1,
+        };
+        let setup = Setup {
+            workers: random.usize(1..=3),
+            has_api: random.bool(),
+            max_in_flight: random.choice([1, 20, 20]).unwrap(),
+            max_receives: random.choice([2, 5, 100]).unwrap(),
+            latency: random.choice([2, 10, 60]).unwrap(),
+            table,
+        };
+        let mut generator = Generator {
+            random,
+            setup,
+            table,
+        };
+        let mut scenario = Self {
+            seed,
+            setup,
+            events: Vec::new(),
+            actions: Vec::new(),
+        };
+        scenario.fill(&mut generator);
+        scenario
+    }
+
+    /// Adds an action, with a fault right after the first write that it causes. Random timing rarely hits that moment.
+    fn interrupt(&mut self, generator: &mut Generator, action: Action, before: Table) {
+        let worker = generator.worker();
+        let second = Duration::from_secs(1);
+        let is_change = before != generator.table;
+        let fault = if is_change && generator.chance(70) {
+            Some(Action::Suspend(worker, 0, generator.length()))
+        } else {
+            let is_resumption = action == Action::SetTenant(Some(TenantMode::Deliver));
+            (is_change || is_resumption).then_some(Action::Kill(worker, Some(0)))
+        };
+        self.actions
+            .extend(fault.map(|fault| (fault, Duration::ZERO)));
+        self.actions.push((action, second));
+        if is_change && generator.chance(70) {
+            generator.table = before;
+            self.actions.push((Action::Route(before), 3 * second));
+        }
+    }
+
+    fn fill(&mut self, generator: &mut Generator) {
+        let used = KINDS.iter().filter(|kind| generator.chance(kind.0));
+        let makers: Vec<_> = used
+            .flat_map(|(_, weight, make)| std::iter::repeat_n(make, *weight))
+            .collect();
+        let interrupts = generator.chance(20);
+        let keys = generator.pick([1, 1, 2, 6]);
+        // Route changes matter only while events are waiting.
+        for name in MOVABLE {
+            if generator.chance(50) {
+                let outage = Action::SetHealth(name, Health::Down);
+                self.actions.push((outage, Duration::ZERO));
+            }
+        }
+        for _ in 0..generator.random.usize(8..32) {
+            let delay = Duration::from_millis(generator.pick([0, 5, 40, 300, 1500, 5000]));
+            let maker = generator.random.choice(&makers);
+            if let Some(make) = maker.filter(|_| generator.chance(60)) {
+                let before = generator.table;
+                let action = make(generator);
+                if interrupts && generator.chance(60) {
+                    self.interrupt(generator, action, before);
+                } else {
+                    self.actions.push((action, delay));
+                }
+                continue;
+            }
+            // A key record lists at most 16 types.
+            let burst = if generator.chance(2) { 18 } else { 1 };
+            for _ in 0..burst {
+                let number = self.events.len();
+                self.events.push(Sample {
+                    number,
+                    key: generator.random.usize(..keys),
+                    class: generator.pick(["x", "y"]),
+                    is_large: generator.chance(15),
+                });
+                self.actions.push((Action::Send(number), delay / burst));
+            }
+        }
+    }
+}

@@ -1,0 +1,104 @@
+//! Stores how long an event has been failing, so that `retry.max_age` holds across restarts and across the receives
+//! that SQS forces every 12 hours.
+//!
+//! The record is a progress record under a key of its own, so it needs no migration and older releases ignore it.
+//! Without it the event is only parked later, so a failure of the store is logged and does not delay delivery.
+
+use std::time::Duration;
+
+use hookgate_delivery::clock::wall_ms;
+use hookgate_delivery::parking::{Parking, ParkingError};
+use hookgate_message::Received;
+use serde::{Deserialize, Serialize};
+
+use super::LOG_TARGET;
+use crate::telemetry::Telemetry;
+
+/// The stored JSON. Times are in milliseconds since the Unix epoch.
+#[derive(Serialize, Deserialize)]
+struct StoredAge {
+    destination: String,
+    first_at: u64,
+    age_ms: u64,
+    /// The time at which the event had that age. `None` if the destination was paused, so that the age stood still.
+    at: Option<u64>,
+}
+
+/// Returns the key of an event's record. An event fails at one destination at a time.
+pub(super) fn key(effect: &str) -> String {
+    format!("failing:{effect}")
+}
+
+/// The stored age of one event at one destination.
+pub(super) struct AgeRecord<'a, P> {
+    parking: &'a P,
+    telemetry: &'a Telemetry,
+    event: &'a Received<'a>,
+    destination: &'a str,
+    exists: bool,
+}
+
+impl<'a, P: Parking> AgeRecord<'a, P> {
+    pub fn new(
+        parking: &'a P,
+        telemetry: &'a Telemetry,
+        event: &'a Received<'a>,
+        destination: &'a str,
+    ) -> Self {
+        Self {
+            parking,
+            telemetry,
+            event,
+            destination,
+            exists: false,
+        }
+    }
+
+    /// Returns whether the record has been loaded or may have been saved.
+    pub fn exists(&self) -> bool {
+        self.exists
+    }
+
+    /// Returns the time of the event's first attempt and its current age.
+    pub async fn load(&mut self) -> Option<(u64, Duration)> {
+        let stored = self.parking.done(&key(&self.event.effect())).await;
+        let stored: StoredAge = serde_json::from_str(self.logged(stored)?.first()?).ok()?;
+        self.exists = stored.destination == self.destination;
+        let since = stored.at.map_or(0, |at| wall_ms().saturating_sub(at));
+        let age = Duration::from_millis(stored.age_ms.saturating_add(since));
+        self.exists.then_some((stored.first_at, age))
+    }
+
+    pub async fn save(&mut self, first_at: u64, age: Duration, is_paused: bool) {
+        let stored = StoredAge {
+            destination: self.destination.to_owned(),
+            first_at,
+            age_ms: age.as_millis().try_into().unwrap_or(u64::MAX),
+            at: (!is_paused).then(wall_ms),
+        };
+        let key = key(&self.event.effect());
+        let saved = async {
+            self.parking
+                .progress(&key, &[serde_json::to_string(&stored)?])
+                .await
+        };
+        self.logged(saved.await);
+        self.exists = true;
+    }
+
+    pub async fn remove(&self) {
+        self.logged(self.parking.forget(&key(&self.event.effect())).await);
+    }
+
+    fn logged<T>(&self, result: Result<T, ParkingError>) -> Option<T> {
+        let log = |error: &ParkingError| {
+            if let Some(line) = self.telemetry.parking_line("age") {
+                tracing::warn!(
+                    target: LOG_TARGET, %error, id = self.event.id, left_out = line.left_out,
+                    "the age of a failing event is not stored"
+                );
+            }
+        };
+        result.inspect_err(log).ok()
+    }
+}

@@ -1,0 +1,452 @@
+//! Attempts to deliver one event to one destination, until it succeeds or must be parked.
+
+mod single;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use hookgate_delivery::backoff::CONFLICTS;
+use hookgate_delivery::destination::{Deliver, Destination};
+use hookgate_delivery::outcome::Failure;
+use hookgate_delivery::parking::backlog::record::FailureHistory;
+use hookgate_delivery::parking::{FailureRecord, Parking};
+use hookgate_delivery::retries::{NextStep, Retries, expiry_message};
+use hookgate_delivery::{clock, program};
+use hookgate_message::{Message, Received, tenant_version};
+use tokio::time::{Instant, sleep};
+
+use super::age_record::AgeRecord;
+use super::{LOG_TARGET, Processor, Waiting, WorkLease};
+use crate::reshape::input::InputCache;
+use crate::reshape::script::{Script, digest_of};
+use crate::routing::ActiveDestination;
+use crate::routing::filter::decide;
+use crate::routing::tenant::TenantMode;
+
+/// The maximum length of a stored error message in bytes. A handler's error could otherwise exceed DynamoDB's item size
+/// limit.
+const MAX_ERROR: usize = 16 << 10;
+
+/// The interval at which a waiting event checks whether the queue will soon delete it, until the retention is known.
+const RETENTION_CHECK: Duration = Duration::from_secs(1);
+
+/// How long a failure must last before an event is parked because of the queue's retention.
+const LASTING: Duration = Duration::from_mins(10);
+
+/// Where an event comes from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Origin {
+    /// The first receive of its message.
+    Queue,
+    /// A later receive of its message. The event may have failed before.
+    Redelivery,
+    /// An entry of a backlog, which stores the event's failures itself.
+    Backlog,
+    /// The retry of a parked key.
+    Replay,
+}
+
+/// The reason why an event was not delivered to a destination.
+pub(super) enum Undelivered {
+    /// The worker is stopping or has lost its lease.
+    Cancelled,
+    /// The event must be parked.
+    Failed(FailureRecord),
+    /// The destination's routes or the state of the event's tenant have changed, so the caller has to decide again.
+    RoutesChanged,
+    /// The filters of the destination's routes exclude the event.
+    Filtered,
+    /// The event is to wait in the backlog, for at least this long, with its failures so far.
+    Deferred(Duration, Option<FailureHistory>),
+}
+
+pub(super) type AttemptResult = Result<(), Undelivered>;
+
+/// A destination that the routes have selected for an event.
+#[derive(Clone, Copy)]
+pub(super) struct Selection<'a> {
+    pub name: &'a str,
+    /// The event's message, which may be a pointer.
+    pub message: &'a Message,
+    /// The version of the routing that selected it.
+    pub version: u64,
+    /// The failures that the backlog has stored for the event.
+    pub history: Option<&'a FailureHistory>,
+    pub cache: &'a InputCache,
+    /// Whether the event has passed the destination's filters. That is final, even if they change.
+    pub has_passed: bool,
+}
+
+/// The reason why a series of attempts ended without a delivery.
+enum SeriesEnd {
+    Undelivered(Undelivered),
+    /// A reload has replaced the destination or its filters.
+    Replaced,
+}
+
+const CANCELLED: SeriesEnd = SeriesEnd::Undelivered(Undelivered::Cancelled);
+
+/// The attempts to deliver one event to one version of a destination.
+struct AttemptSeries<'a, D, P> {
+    work: &'a Processor<D, P>,
+    name: &'a str,
+    /// The version of the routing that selected the destination.
+    version: u64,
+    active: &'a ActiveDestination<D>,
+    destination: &'a Destination<D>,
+    event: &'a Received<'a>,
+    message: &'a Message,
+    retries: Retries,
+    /// Whether the event has no entry yet, and gets one if it keeps failing.
+    is_from_queue: bool,
+    cache: &'a InputCache,
+    /// The filters that could not be decided at once.
+    filters: Vec<Script>,
+    /// `None` if a change of the filters no longer affects the event.
+    filters_digest: Option<u64>,
+    /// The time of the first attempt, in milliseconds since the Unix epoch.
+    first_at: u64,
+    /// The error of the latest attempt before this series, or nothing.
+    error: String,
+    /// The stored copy of the event's age, if the age must outlast this receive.
+    record: Option<AgeRecord<'a, P>>,
+}
+
+impl<D: Deliver, P: Parking> Processor<D, P> {
+    /// Attempts delivery to one destination until it succeeds, fails permanently or is cancelled.
+    pub(super) async fn attempts(
+        &self,
+        selection: Selection<'_>,
+        event: &Received<'_>,
+        mut origin: Origin,
+        hold: &impl WorkLease,
+    ) -> AttemptResult {
+        let name = selection.name;
+        loop {
+            let Some(active) = self.routing.load().get(name).cloned() else {
+                let now = clock::wall_ms();
+                return Err(Undelivered::Failed(FailureRecord {
+                    error: removal_message(name, ""),
+                    destination: name.to_owned(),
+                    attempts: 0,
+                    first_at: now,
+                    last_at: now,
+                }));
+            };
+            match self.series((selection, &active), event, origin, hold).await {
+                Ok(()) => return Ok(()),
+                Err(SeriesEnd::Undelivered(reason)) => return Err(reason),
+                // As after a restart, the count of attempts starts again and the stored age continues.
+                Err(SeriesEnd::Replaced) if origin == Origin::Queue => origin = Origin::Redelivery,
+                Err(SeriesEnd::Replaced) => {}
+            }
+        }
+    }
+
+    async fn series(
+        &self,
+        (
+            Selection {
+                name,
+                message,
+                version,
+                history,
+                cache,
+                has_passed,
+            },
+            active,
+        ): (Selection<'_>, &ActiveDestination<D>),
+        event: &Received<'_>,
+        origin: Origin,
+        hold: &impl WorkLease,
+    ) -> Result<(), SeriesEnd> {
+        let mut filters = match has_passed {
+            true => Vec::new(),
+            false => self.routing.load().filters(event, name),
+        };
+        let filters_digest = (!has_passed).then(|| digest_of(&filters));
+        let small = message.object().is_none().then_some(cache);
+        match decide(&filters, event, small, Instant::now()) {
+            Some(true) => filters.clear(),
+            Some(false) => return Err(SeriesEnd::Undelivered(Undelivered::Filtered)),
+            None => {}
+        }
+        let destination = &active.destination;
+        let is_from_queue = matches!(origin, Origin::Queue | Origin::Redelivery);
+        let has_record = is_from_queue && destination.call.max_age().is_some();
+        let mut series = AttemptSeries {
+            work: self,
+            name,
+            version,
+            active,
+            destination,
+            event,
+            message,
+            cache,
+            filters,
+            filters_digest,
+            retries: Retries::new(&destination.breaker, origin == Origin::Replay),
+            is_from_queue: is_from_queue && self.is_backlog_enabled(),
+            first_at: clock::wall_ms(),
+            error: String::new(),
+            record: has_record
+                .then(|| AgeRecord::new(&*self.parking, &self.telemetry, event, name)),
+        };
+        if origin == Origin::Redelivery
+            && let Some(record) = &mut series.record
+            && let Some((first_at, age)) = Box::pin(record.load()).await
+        {
+            series.first_at = first_at;
+            series.retries.start_clock(age, &destination.breaker);
+        }
+        if origin == Origin::Backlog
+            && let Some(FailureHistory {
+                latest,
+                retries: Some(saved),
+            }) = history
+        {
+            (series.first_at, series.error) = (latest.first_at, latest.error.clone());
+            series.retries = Retries::restore(
+                saved,
+                &destination.breaker,
+                self.time_paused(name, event.tenant),
+            );
+        }
+        let ended = series.run(hold).await;
+        match (&ended, &series.record) {
+            (Err(SeriesEnd::Undelivered(Undelivered::Cancelled) | SeriesEnd::Replaced), _) => {
+                Box::pin(series.save_age()).await;
+            }
+            (_, Some(record)) if record.exists() => Box::pin(record.remove()).await,
+            _ => {}
+        }
+        ended
+    }
+}
+
+/// Returns the error of an event whose destination was removed. `error` is the error of its last attempt, if any.
+pub(super) fn removal_message(name: &str, error: &str) -> String {
+    let last = if error.is_empty() {
+        ""
+    } else {
+        "; the last attempt failed: "
+    };
+    format!(
+        "the destination `{name}` was removed from the configuration while this event was waiting for it{last}{error}"
+    )
+}
+
+impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
+    /// Waits for `work`, unless the series ends first.
+    async fn wait_for<T>(
+        &self,
+        work: impl Future<Output = T>,
+        waiting: Waiting<'_>,
+        has_failed: bool,
+        error: &str,
+        hold: &impl WorkLease,
+    ) -> Result<T, SeriesEnd> {
+        let (destination, since) = (self.destination, Instant::now());
+        tokio::select! {
+            biased;
+            () = hold.over().cancelled() => Err(CANCELLED),
+            () = hold.deferred(waiting) => Err(self.defer(waiting.delay.saturating_sub(since.elapsed()), error.to_owned())),
+            result = work => Ok(result),
+            end = self.reloaded(error) => Err(end),
+            // Time in a backlog alone parks nothing: the destination must still be failing.
+            () = self.retries.expired(destination), if has_failed || destination.breaker.is_open() => Err(self.expire(error)),
+            () = self.nearly_deleted(hold) => Err(self.rescue(error)),
+        }
+    }
+
+    async fn run(&mut self, hold: &impl WorkLease) -> Result<(), SeriesEnd> {
+        let (name, destination, event) = (self.name, self.destination, self.event);
+        let (mut delay, mut conflicts, mut has_failed) = (Duration::ZERO, 0, false);
+        let mut error = self.error.clone();
+        loop {
+            let (failed, result) = match self.attempt(delay, has_failed, &error, hold).await? {
+                single::TurnResult::Done => return Ok(()),
+                single::TurnResult::Interrupted => {
+                    delay = Duration::ZERO;
+                    continue;
+                }
+                single::TurnResult::Failed(failed, result) => (failed, result),
+            };
+            (delay, error) = (Duration::ZERO, failed.failure.to_string());
+            if matches!(failed.failure, Failure::Gone(_)) {
+                self.report_pause(&error);
+                continue;
+            }
+            // If the backlog has stored this conflict as a failure, its quick retries were used up before the event moved.
+            let is_new_conflict =
+                matches!(failed.failure, Failure::Conflict(_)) && error != self.error;
+            if is_new_conflict && conflicts < CONFLICTS.attempts {
+                conflicts += 1;
+                tracing::debug!(target: LOG_TARGET, id = event.id, destination = name, %error, "a conflict");
+                delay = CONFLICTS.wait(conflicts, None);
+                continue;
+            }
+            if failed.has_advanced {
+                self.retries.restart(&destination.breaker);
+            }
+            has_failed = true;
+            let next = self
+                .retries
+                .record(&failed, destination, &self.work.routing.load().backoff);
+            tracing::warn!(
+                target: LOG_TARGET, id = event.id, destination = name, attempts = self.retries.counted, %error, result,
+                "an attempt failed"
+            );
+            let is_stuck = matches!(failed.failure, Failure::OutOfOrder(_))
+                && destination.call.guards_sequence();
+            match next {
+                NextStep::Retry(wait) if !is_stuck => delay = wait,
+                NextStep::Retry(_) | NextStep::Park => return Err(self.failure(error)),
+                NextStep::Expire => return Err(self.expire(&error)),
+            }
+            if self.is_save_due() {
+                Box::pin(self.save_age()).await;
+            }
+        }
+    }
+
+    /// `outage` is the time for which the destination's circuit had been open.
+    fn log_delivery(&self, outage: Option<Duration>) {
+        let (destination, event) = (self.name, self.event);
+        if let Some(seconds) = outage.map(|outage| outage.as_secs()) {
+            tracing::info!(target: LOG_TARGET, destination, seconds, "a destination works again");
+        }
+        tracing::debug!(target: LOG_TARGET, id = event.id, kind = event.kind, destination, "delivered");
+    }
+
+    /// Stores and logs the pause that a response has caused.
+    fn report_pause(&self, error: &str) {
+        self.work.store_pauses();
+        tracing::error!(
+            target: LOG_TARGET, destination = self.name, error,
+            "a destination is paused: its events wait for `{} destinations resume`", program::name()
+        );
+    }
+
+    /// Completes when the event is still waiting for a failing HTTP destination in the last tenth of the queue's
+    /// retention period. The queue would soon delete the event, whereas a parked event is kept.
+    async fn nearly_deleted(&self, hold: &impl WorkLease) {
+        let breaker = &self.destination.breaker;
+        let mut interval = RETENTION_CHECK;
+        while self.destination.call.max_age().is_some() {
+            if let Some(failing) = breaker.time_open().max(self.retries.age(breaker))
+                && let Some(retention) = Box::pin(hold.retention()).await
+            {
+                let age = clock::wall_ms().saturating_sub(self.event.context.received_at);
+                // An old event is not parked for a brief failure.
+                if Duration::from_millis(age) >= retention / 10 * 9
+                    && failing >= LASTING.min(retention / 10)
+                {
+                    return;
+                }
+                interval = (retention / 100).clamp(RETENTION_CHECK / 10, LASTING);
+            }
+            sleep(interval).await;
+        }
+        std::future::pending::<()>().await;
+    }
+
+    /// Returns how the series ends if reloads have removed or replaced its destination, or changed its routes.
+    fn effect_of_reloads(&self, error: &str) -> Option<SeriesEnd> {
+        let routing = self.work.routing.load();
+        if routing.version == self.version {
+            return None;
+        }
+        let tenant = self.event.tenant;
+        if self.work.is_backlog_enabled()
+            && self.work.known_mode(tenant, tenant_version(self.message))
+                != Some(TenantMode::Deliver)
+        {
+            return Some(SeriesEnd::Undelivered(Undelivered::RoutesChanged));
+        }
+        let Some(current) = routing.get(self.name) else {
+            return Some(self.failure(removal_message(self.name, error)));
+        };
+        if routing.has_changed(self.version, tenant, self.name) {
+            return Some(SeriesEnd::Undelivered(Undelivered::RoutesChanged));
+        }
+        let has_other_filters = self
+            .filters_digest
+            .is_some_and(|digest| digest != routing.filters_digest(self.event, self.name));
+        (has_other_filters || !std::ptr::eq(self.active, Arc::as_ptr(current)))
+            .then_some(SeriesEnd::Replaced)
+    }
+
+    /// Completes when a reload ends the series.
+    async fn reloaded(&self, error: &str) -> SeriesEnd {
+        loop {
+            let reloaded = self.work.reloaded.notified();
+            if let Some(end) = self.effect_of_reloads(error) {
+                return end;
+            }
+            reloaded.await;
+        }
+    }
+
+    fn rescue(&self, error: &str) -> SeriesEnd {
+        self.work.telemetry.expired(self.name);
+        let error = if error.is_empty() {
+            "the destination is failing or paused"
+        } else {
+            error
+        };
+        self.failure(format!(
+            "not delivered before the end of the queue's retention period: {error}"
+        ))
+    }
+
+    /// Returns whether to save the age now, so that it survives a crash. Brief failures cost no write.
+    fn is_save_due(&self) -> bool {
+        let threshold = self.destination.call.max_age().map(|max_age| max_age / 100);
+        self.record.as_ref().is_some_and(|record| !record.exists())
+            && self.retries.age(&self.destination.breaker) >= threshold
+    }
+
+    /// Does nothing with a backlog, to which a failing event moves with its age.
+    async fn save_age(&mut self) {
+        if self.work.is_backlog_enabled() {
+            return;
+        }
+        let breaker = &self.destination.breaker;
+        if let (Some(record), Some(age)) = (&mut self.record, self.retries.age(breaker)) {
+            record.save(self.first_at, age, breaker.is_paused()).await;
+        }
+    }
+
+    fn expire(&self, error: &str) -> SeriesEnd {
+        self.work.telemetry.expired(self.name);
+        self.failure(expiry_message(self.destination, error))
+    }
+
+    fn defer(&self, delay: Duration, error: String) -> SeriesEnd {
+        let saved = self.retries.save(
+            &self.destination.breaker,
+            self.work.time_paused(self.name, self.event.tenant),
+        );
+        let history = saved.map(|saved| FailureHistory {
+            latest: self.record_of(error),
+            retries: Some(saved),
+        });
+        SeriesEnd::Undelivered(Undelivered::Deferred(delay, history))
+    }
+
+    fn failure(&self, error: String) -> SeriesEnd {
+        SeriesEnd::Undelivered(Undelivered::Failed(self.record_of(error)))
+    }
+
+    fn record_of(&self, mut error: String) -> FailureRecord {
+        error.truncate(error.floor_char_boundary(MAX_ERROR));
+        FailureRecord {
+            error,
+            destination: self.name.to_owned(),
+            attempts: self.retries.attempts(self.destination),
+            first_at: self.first_at,
+            last_at: clock::wall_ms(),
+        }
+    }
+}

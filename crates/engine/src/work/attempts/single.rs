@@ -1,0 +1,242 @@
+//! Waits for the destination, makes one attempt, and records its result.
+
+use std::pin::pin;
+use std::time::Duration;
+
+use hookgate_delivery::breaker::ProbeOrder;
+use hookgate_delivery::broker::REST;
+use hookgate_delivery::clock::wall_ms;
+use hookgate_delivery::destination::{Deliver, TemplatedHead, Turn, report};
+use hookgate_delivery::failpoint;
+use hookgate_delivery::outcome::{FailedAttempt, Failure, ResponseCapture};
+use hookgate_delivery::parking::Parking;
+use hookgate_interfaces::payloads::PayloadError;
+use hookgate_message::Received;
+use tokio::time::{Instant, sleep};
+
+use super::{AttemptSeries, CANCELLED, SeriesEnd, Undelivered};
+use crate::reshape::Items;
+use crate::reshape::input::InputCache;
+use crate::reshape::script::any_passes;
+use crate::routing::route::SYSTEM;
+use crate::telemetry::notifications::quotable;
+use crate::work::items::ItemBatch;
+use crate::work::large::FetchedMessage;
+use crate::work::{Waiting, WorkLease};
+
+pub(super) enum TurnResult {
+    Done,
+    /// The destination was paused or held before all requests had been sent.
+    Interrupted,
+    /// The failure, and the value of the `result` label.
+    Failed(FailedAttempt, &'static str),
+}
+
+impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
+    fn probe_order(&self) -> ProbeOrder {
+        self.retries
+            .probe_order(self.event.tenant, self.event.group)
+    }
+
+    /// Waits while the refetched API is held. An event that waited with its turn would occupy a place at the destination.
+    async fn wait_for_refetch(&self) {
+        if let Some(reshaper) = &self.active.declaration.reshaper
+            && let Some(refetch) = &reshaper.refetch
+        {
+            let throttle = &refetch.api.breaker.throttle;
+            drop(
+                throttle
+                    .admit(self.probe_order().key, !self.retries.is_new())
+                    .await,
+            );
+        }
+    }
+
+    /// Waits for `delay`, for the destination's limits, and for the body of a large event. An unavailable payload store uses
+    /// up no attempts.
+    async fn next_turn(
+        &self,
+        mut delay: Duration,
+        has_failed: bool,
+        error: &str,
+        hold: &impl WorkLease,
+    ) -> Result<(Turn<'a>, Option<FetchedMessage<'a>>), SeriesEnd> {
+        let (destination, mut is_store_down) = (self.destination, false);
+        loop {
+            let waiting = Waiting {
+                delay,
+                has_failed: has_failed || is_store_down,
+                breaker: &destination.breaker,
+            };
+            let turn = pin!(async move {
+                if !delay.is_zero() {
+                    sleep(delay).await;
+                }
+                self.wait_for_refetch().await;
+                let share = self.work.memory_share(self.active, self.message).await;
+                let turn = destination.turn(self.probe_order()).await;
+                Ok((turn, self.work.fetch(self.message, share).await?))
+            });
+            match self
+                .wait_for(turn, waiting, has_failed, error, hold)
+                .await?
+            {
+                Err(PayloadError::Unavailable { .. }) => (delay, is_store_down) = (REST, true),
+                turn => return turn.map_err(|lost| self.failure(lost.to_string())),
+            }
+        }
+    }
+
+    /// Runs the steps before the template. Returns `None` if the filters exclude the event.
+    async fn items(
+        &self,
+        event: &Received<'_>,
+        cache: &InputCache,
+    ) -> Result<Option<Items>, FailedAttempt> {
+        let has_passed = any_passes(&self.filters, event, cache).await?;
+        let items = match &self.active.declaration.reshaper {
+            _ if !has_passed => None,
+            Some(reshaper) => Some(reshaper.items(event, cache, self.probe_order()).await?),
+            None => Some(Items::Original),
+        };
+        if items.as_ref().is_none_or(Items::is_empty)
+            && let Some(pace) = self.destination.call.pace()
+        {
+            pace.refund();
+        }
+        Ok(items)
+    }
+
+    pub(super) async fn attempt(
+        &self,
+        delay: Duration,
+        has_failed: bool,
+        error: &str,
+        hold: &impl WorkLease,
+    ) -> Result<TurnResult, SeriesEnd> {
+        let (name, active, breaker) = (self.name, self.active, &self.destination.breaker);
+        let ((permit, _place), fetched) = self.next_turn(delay, has_failed, error, hold).await?;
+        let resolved = fetched.as_ref().map(|fetched| {
+            Received::read(&fetched.message).map(|event| Box::new((event, InputCache::default())))
+        });
+        let resolved = resolved
+            .transpose()
+            .map_err(|error| self.failure(error.to_string()))?;
+        let (event, cache) = resolved
+            .as_deref()
+            .map_or((self.event, self.cache), |(event, cache)| (event, cache));
+        let (is_reshaped, mut items) = (active.declaration.reshaper.is_some(), Ok(Items::Original));
+        if is_reshaped || !self.filters.is_empty() {
+            let waiting = Waiting {
+                delay: Duration::ZERO,
+                has_failed,
+                breaker,
+            };
+            let made = Box::pin(self.items(event, cache));
+            let made = self.wait_for(made, waiting, false, error, hold).await?;
+            items = made
+                .transpose()
+                .ok_or(SeriesEnd::Undelivered(Undelivered::Filtered))?;
+        }
+        // After the process was suspended, the permit can arrive before the expired lease's token is cancelled.
+        if !hold.lasts().await {
+            return Err(CANCELLED);
+        }
+        if let Some(end) = self.effect_of_reloads(error) {
+            return Err(end);
+        }
+        let telemetry = &self.work.telemetry;
+        if items.as_ref().is_ok_and(Items::is_empty) {
+            telemetry.dropped_by_transform(self.event, name);
+            return Ok(TurnResult::Done);
+        }
+        if !permit.throttle.is_valid() {
+            return Ok(TurnResult::Interrupted);
+        }
+        failpoint::here(failpoint::BEFORE_EFFECT);
+        let (mut response, began) = (telemetry.history.capture(self.event), Instant::now());
+        let (outage, span) = (breaker.time_open(), (telemetry.start_span)(event, name));
+        let traced = span.as_ref().map(|span| span.propagate(event));
+        let event = traced.as_deref().unwrap_or(event);
+        let outcome = match items {
+            Err(failed) => Err(failed),
+            Ok(ref items) if is_reshaped => {
+                let batch = ItemBatch {
+                    name,
+                    active,
+                    items,
+                    cache,
+                    permit: &permit.throttle,
+                    replay: None,
+                };
+                match Box::pin(self.work.send_items(batch, event, hold, &mut response)).await {
+                    Some(outcome) => outcome,
+                    None if breaker.is_paused() || !permit.throttle.is_valid() => {
+                        return Ok(TurnResult::Interrupted);
+                    }
+                    None => return Err(self.effect_of_reloads(error).unwrap_or(CANCELLED)),
+                }
+            }
+            Ok(_) => {
+                self.destination
+                    .send(event, &TemplatedHead::default(), &mut response)
+                    .await
+            }
+        };
+        if response.is_unsent {
+            return Ok(TurnResult::Done);
+        }
+        report(permit, &outcome);
+        if let Some(span) = span {
+            span.end(&outcome);
+        }
+        Ok(self.record_attempt(outcome, response, began.elapsed(), outage))
+    }
+
+    fn record_attempt(
+        &self,
+        outcome: Result<(), FailedAttempt>,
+        response: ResponseCapture,
+        latency: Duration,
+        outage: Option<Duration>,
+    ) -> TurnResult {
+        let (telemetry, active, breaker) =
+            (&self.work.telemetry, self.active, &self.destination.breaker);
+        telemetry.history.attempted(
+            (self.event, self.name),
+            &outcome,
+            response,
+            latency,
+            (breaker, active.declaration.is_owned),
+            self.is_from_queue,
+        );
+        let result = telemetry.attempted(self.name, &outcome);
+        let Err(failed) = outcome else {
+            self.log_delivery(outage);
+            active.attempted(None);
+            // An attempt that was in flight beside a 410 is no recovery.
+            if !(breaker.is_open() && breaker.is_paused()) {
+                active.health.delivered(wall_ms());
+            }
+            telemetry.delivered(self.event.context.received_at);
+            return TurnResult::Done;
+        };
+        let (error, is_gone) = (
+            failed.failure.to_string(),
+            matches!(failed.failure, Failure::Gone(_)),
+        );
+        let is_outage = matches!(
+            failed.failure,
+            Failure::Transient { .. } | Failure::Unavailable { .. }
+        );
+        if failed.has_advanced && !is_gone {
+            active.health.delivered(wall_ms());
+        } else if (is_outage || is_gone) && self.event.source != SYSTEM {
+            active
+                .health
+                .failed(wall_ms(), quotable(&error, self.event), is_gone);
+        }
+        active.attempted(Some(error));
+        TurnResult::Failed(failed, result)
+    }
+}

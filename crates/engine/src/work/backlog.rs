@@ -1,0 +1,152 @@
+//! Moves events to their destinations' backlogs, and delivers them from there.
+//!
+//! | Module | Responsibility |
+//! |---|---|
+//! | `dispatch` | Passes an event from the queue to all of its destinations or their backlogs |
+//! | `patience` | Decides when an event has waited too long for a destination |
+//! | `entry` | Builds the entries of a routed event |
+//! | `scheduler` | Finds a destination's due keys, and limits how many are in progress |
+//! | `drain` | Delivers the entries of one key |
+//! | `turn`, `settle` | Attempt one entry, and store the result |
+//! | `held` | Routes the events of a tenant that was paused or unknown |
+//! | `route_rules` | Decides what a change of the routes means for stored entries |
+//! | `handover` | Moves entries to the destinations that replace theirs |
+//! | `clearance` | Makes those destinations wait for them |
+//! | `sweep` | Visits all keys after a change of the routes or the clock |
+//! | `lease` | Holds the lease on a key during an attempt |
+//! | `monitor` | Polls the store for pauses and for backlogs that other workers have started |
+//! | `pause` | Keeps the circuit breakers and the stored pauses in step |
+
+mod clearance;
+pub(crate) mod dispatch;
+mod drain;
+pub(crate) mod entry;
+mod handover;
+mod held;
+mod lease;
+mod monitor;
+pub(crate) mod patience;
+mod pause;
+mod route_rules;
+pub(crate) mod scheduler;
+mod settle;
+mod sweep;
+mod turn;
+
+use std::collections::HashMap;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use arc_swap::ArcSwap;
+use hookgate_delivery::parking::backlog::Backlog;
+use hookgate_delivery::parking::backlog::record::BacklogId;
+use hookgate_delivery::parking::{KEYS_PAGE, Parking};
+use scheduler::DestinationDrain;
+use tokio::sync::{Notify, mpsc, oneshot};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use crate::limits::Limits;
+
+/// A worker's backlog, with the state of the tasks that fill and drain it.
+pub struct BacklogRuntime {
+    /// The store and its latest snapshot.
+    pub backlog: Backlog,
+    limits: Limits,
+    /// The tasks that deliver entries. The worker waits for them at shutdown.
+    tasks: TaskTracker,
+    /// Cancelled, and replaced, to abort those tasks.
+    abort: ArcSwap<CancellationToken>,
+    /// Cancelled when the shutdown grace period expires, which aborts attempts in progress.
+    pub(crate) cut: CancellationToken,
+    /// Cancelled once the store's settings have been read. No event is attempted before, because its destination may be
+    /// paused.
+    pub loaded: CancellationToken,
+    /// Notified to read the settings and totals now.
+    pub refresh: Notify,
+    /// The keys whose retry this worker has started itself.
+    pub(crate) retries: (
+        mpsc::Sender<BacklogId>,
+        tokio::sync::Mutex<mpsc::Receiver<BacklogId>>,
+    ),
+    /// Each of these is dropped when the next poll has ended.
+    poll_requests: tokio::sync::Mutex<Vec<oneshot::Sender<()>>>,
+    /// Held while the snapshot is replaced, so that an older reading cannot replace a newer one.
+    refreshing: tokio::sync::Mutex<()>,
+    /// The destinations whose backlogs are being drained. Any other destination has no task and no state.
+    drains: Mutex<HashMap<String, Arc<DestinationDrain>>>,
+    /// Whether each tenant's events must wait, until that has been written to the store.
+    unsaved_holds: Mutex<HashMap<String, bool>>,
+    /// The total size of the events whose attempts have outlasted their messages.
+    detached_bytes: AtomicUsize,
+    load: patience::WorkerLoad,
+    /// For the keys whose checks an earlier release keeps erasing: the digest of the routes, and the first position that
+    /// has not been reviewed.
+    reviewed: tokio::sync::Mutex<HashMap<BacklogId, (u64, String)>>,
+}
+
+impl BacklogRuntime {
+    /// Returns `None` if the store has no backlog.
+    pub fn of(parking: &impl Parking, limits: &Limits) -> Option<Arc<Self>> {
+        let (sender, receiver) = mpsc::channel(KEYS_PAGE);
+        Some(Arc::new(Self {
+            retries: (sender, receiver.into()),
+            backlog: Backlog::new(parking.backlog()?.0),
+            limits: limits.clone(),
+            tasks: TaskTracker::new(),
+            abort: ArcSwap::default(),
+            cut: CancellationToken::new(),
+            loaded: CancellationToken::new(),
+            refresh: Notify::new(),
+            poll_requests: tokio::sync::Mutex::default(),
+            refreshing: tokio::sync::Mutex::default(),
+            drains: Mutex::default(),
+            reviewed: tokio::sync::Mutex::default(),
+            unsaved_holds: Mutex::default(),
+            detached_bytes: AtomicUsize::new(0),
+            load: patience::WorkerLoad::new(limits.max_in_flight),
+        }))
+    }
+
+    fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        let abort = CancellationToken::clone(&self.abort.load());
+        self.tasks.spawn(abort.run_until_cancelled_owned(task));
+    }
+
+    /// Waits for the tasks, which end after the worker has been told to stop.
+    pub async fn join(&self) {
+        self.tasks.close();
+        self.tasks.wait().await;
+    }
+}
+
+/// Aborts the backlog's tasks when it is dropped, so that they do not outlive an engine's future.
+pub(crate) struct AbortTasks<'a>(pub &'a BacklogRuntime);
+
+impl Drop for AbortTasks<'_> {
+    fn drop(&mut self) {
+        self.0.abort.swap(Arc::default()).cancel();
+        self.0
+            .drains
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clear();
+        self.0.detached_bytes.store(0, Relaxed);
+    }
+}
+
+/// A worker that has a backlog.
+pub(crate) struct BacklogWorker<D, P> {
+    pub work: Arc<super::Processor<D, P>>,
+    pub runtime: Arc<BacklogRuntime>,
+}
+
+impl<D, P> Clone for BacklogWorker<D, P> {
+    fn clone(&self) -> Self {
+        Self {
+            work: Arc::clone(&self.work),
+            runtime: Arc::clone(&self.runtime),
+        }
+    }
+}

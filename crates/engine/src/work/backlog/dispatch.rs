@@ -1,0 +1,497 @@
+//! Passes an event to all of its destinations concurrently. Each of them receives the event, or gets an entry in its
+//! backlog.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use futures_util::FutureExt as _;
+use futures_util::future::{BoxFuture, join_all};
+use hookgate_delivery::clock::wall_ms;
+use hookgate_delivery::destination::Deliver;
+use hookgate_delivery::event::Event;
+use hookgate_delivery::failpoint;
+use hookgate_delivery::parking::backlog::key::{AddReason, KeyBacklog, NewEntry};
+use hookgate_delivery::parking::backlog::record::{
+    BacklogId, BacklogState, KeyRecord, PlacedEntry,
+};
+use hookgate_delivery::parking::backlog::store::KeyLookup;
+use hookgate_delivery::parking::command::Change;
+use hookgate_delivery::parking::unrouted::NO_ROUTE;
+use hookgate_delivery::parking::{FailureRecord, Parking, ParkingError};
+use hookgate_message::{Message, Received};
+use tokio::sync::Mutex;
+use tokio::time::timeout;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::BacklogWorker;
+use super::entry::RoutedEvent;
+use super::patience::{MovableLease, Patience, PendingMessages};
+use super::route_rules::RouteRules;
+use crate::reshape::input::InputCache;
+use crate::routing::changes::without;
+use crate::routing::filter::FilterResult;
+use crate::routing::{ActiveDestination, Routing};
+use crate::work::attempts::{AttemptResult, Origin, Selection, Undelivered};
+use crate::work::delivery::{done_label, unattempted};
+use crate::work::{WorkError, WorkLease, report_parked};
+
+/// What happens at the destinations at which an event's key has no backlog yet.
+#[derive(Debug, Clone)]
+pub(crate) enum DispatchMode {
+    /// The event is attempted, and moves if it waits too long.
+    Attempt(Origin, PendingMessages),
+    /// The event is added without an attempt.
+    Add(AddReason),
+    /// The event's tenant is paused or unknown, or earlier events of its key are still held. It is added to the backlog of
+    /// this name, from which it is routed later.
+    Held(String),
+    /// The destinations are left to the caller.
+    ExistingOnly,
+}
+
+/// What became of an event at one destination. For several destinations, the greatest value is reported.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum DispatchOutcome {
+    #[default]
+    Done,
+    Backlogged,
+    Followed,
+    Parked,
+}
+
+/// The progress of an event at its destinations.
+#[derive(Debug, Default)]
+pub(crate) struct DispatchProgress {
+    /// The destinations that have received the event or have an entry for it.
+    pub done: Vec<String>,
+    /// Whether a progress record was written.
+    pub is_noted: bool,
+    /// Whether filters have excluded any destination.
+    pub is_filtered: bool,
+    pub outcome: DispatchOutcome,
+    /// The number of destinations that are not done.
+    remaining: usize,
+}
+
+impl DispatchProgress {
+    /// Returns the value of the `outcome` label.
+    pub fn label(&self) -> &'static str {
+        match self.outcome {
+            DispatchOutcome::Done => done_label(&self.done, self.is_filtered),
+            DispatchOutcome::Backlogged => "backlogged",
+            DispatchOutcome::Followed => "followed",
+            DispatchOutcome::Parked => "parked",
+        }
+    }
+}
+
+/// One destination of the event.
+struct Target<'a> {
+    destination: &'a str,
+    record: Option<&'a KeyRecord>,
+    /// Whether earlier events of the key are in the destination's backlog, or may have yet to be handed over to it.
+    must_wait: bool,
+}
+
+/// Returns a target for each of the destinations `selected` that does not have the event yet.
+fn targets<'a, D: Deliver>(
+    routing: &Routing<D>,
+    selected: &[&'a str],
+    lookup: &'a KeyLookup,
+) -> Vec<Target<'a>> {
+    let records = &lookup.records;
+    let rules = records
+        .first()
+        .map(|record| RouteRules::new(routing, record));
+    let pending = selected
+        .iter()
+        .filter(|name| !lookup.done.iter().any(|done| done == *name));
+    let targets = pending.map(|&destination| {
+        let record = records
+            .iter()
+            .find(|record| record.id.destination == destination);
+        let is_preceded = |rules: &RouteRules<'_, D>| {
+            records
+                .iter()
+                .any(|other| rules.may_precede(other, destination))
+        };
+        Target {
+            destination,
+            record,
+            must_wait: record.is_some() || rules.as_ref().is_some_and(is_preceded),
+        }
+    });
+    targets.collect()
+}
+
+/// The dispatch of one event.
+struct Dispatch<'a, D, P, H> {
+    worker: &'a BacklogWorker<D, P>,
+    routing: &'a Routing<D>,
+    event: &'a Event,
+    message: &'a Arc<(Message, InputCache)>,
+    received: &'a Received<'a>,
+    routed: &'a FilterResult<'a>,
+    records: &'a [KeyRecord],
+    hold: &'a H,
+    /// Held while the progress record is written, because each write replaces the whole record.
+    progress: Mutex<DispatchProgress>,
+}
+
+impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
+    /// Passes an event to each of its destinations that is not in `lookup.done`. The inner error is the reason why the
+    /// event has no destination.
+    pub(crate) async fn dispatch<H: WorkLease + Send + 'static>(
+        &self,
+        event: &Event,
+        lookup: &KeyLookup,
+        mode: &DispatchMode,
+        hold: &Arc<H>,
+    ) -> Result<Result<DispatchProgress, FailureRecord>, WorkError> {
+        let (message, routing) = (
+            Arc::new((event.whole(), InputCache::default())),
+            self.work.routing.load_full(),
+        );
+        let received = match Received::read_unresolved(&message.0) {
+            Ok(received) => received,
+            Err(error) => return Ok(Err(unattempted(error.to_string()))),
+        };
+        let result = match mode {
+            DispatchMode::Held(backlog) => Some(FilterResult {
+                selected: lookup
+                    .done
+                    .iter()
+                    .chain([backlog])
+                    .map(String::as_str)
+                    .collect(),
+                ..FilterResult::default()
+            }),
+            _ => routing.filter(&received, (!event.is_large()).then_some(&message.1)),
+        };
+        let Some(routed) = result else {
+            return Ok(Err(unattempted(NO_ROUTE.into())));
+        };
+        let mut targets = targets(&routing, &routed.selected, lookup);
+        if matches!(mode, DispatchMode::ExistingOnly) {
+            targets.retain(|target| target.must_wait);
+        } else {
+            self.work
+                .telemetry
+                .filtered(&received, &without(&routed.excluded, &lookup.done));
+        }
+        let dispatch = Dispatch {
+            worker: self,
+            routing: &routing,
+            event,
+            message: &message,
+            received: &received,
+            routed: &routed,
+            records: &lookup.records,
+            hold,
+            progress: Mutex::new(DispatchProgress {
+                done: lookup.done.clone(),
+                remaining: targets.len(),
+                is_filtered: !routed.excluded.is_empty(),
+                ..DispatchProgress::default()
+            }),
+        };
+        // Every attempt runs to its end, even if another destination has been cancelled.
+        let results = join_all(targets.iter().map(|target| dispatch.run(target, mode))).await;
+        results.into_iter().collect::<Result<(), _>>()?;
+        Ok(Ok(dispatch.progress.into_inner()))
+    }
+
+    /// Starts the delivery of a key to which an entry was added, without waiting for the next poll.
+    pub(crate) fn notify_of(&self, key: &KeyBacklog) {
+        match key
+            .state()
+            .filter(|_| key.record().is_some_and(|record| record.lease.is_none()))
+        {
+            Some(BacklogState::Waiting) => self.wake(&key.id().destination),
+            // If the channel is full, the next poll finds the key.
+            Some(BacklogState::Retry) => drop(self.runtime.retries.0.try_send(key.id().clone())),
+            Some(BacklogState::Parked) | None => {}
+        }
+    }
+}
+
+impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, Arc<H>> {
+    async fn run(&self, target: &Target<'_>, mode: &DispatchMode) -> Result<(), WorkError> {
+        let active = self
+            .routing
+            .get(target.destination)
+            .filter(|_| !target.must_wait);
+        let reason = match (mode, active) {
+            (DispatchMode::Attempt(origin, pending), Some(active)) if self.may_attempt(active) => {
+                match self.attempt(target, active, *origin, *pending).await? {
+                    Some(reason) => reason,
+                    None => return Ok(()),
+                }
+            }
+            (DispatchMode::Add(reason), _) => reason.clone(),
+            _ => AddReason::Waiting(Duration::ZERO, None),
+        };
+        Box::pin(self.add(target, reason)).await?;
+        Ok(())
+    }
+
+    /// Returns whether to attempt the event straight from the queue.
+    fn may_attempt(&self, active: &ActiveDestination<D>) -> bool {
+        let breaker = &active.destination.breaker;
+        // In the backlog, a probe could wait behind all keys of the limited tenant.
+        (!active.load.is_slow() && !breaker.blocks(self.received.tenant))
+            || breaker.throttle.awaits_probe_of(self.received.tenant)
+    }
+
+    /// Attempts the event until it is delivered or must move. Returns the reason if it has yet to be added.
+    async fn attempt(
+        &self,
+        target: &Target<'_>,
+        active: &ActiveDestination<D>,
+        origin: Origin,
+        pending: PendingMessages,
+    ) -> Result<Option<AddReason>, WorkError> {
+        let runtime = &self.worker.runtime;
+        let lease = Arc::new(MovableLease::new(
+            Arc::clone(self.hold),
+            runtime.load.is_crowded(),
+        ));
+        let mut attempts = self.attempts(target.destination, origin, Arc::clone(&lease));
+        let mut patience = Patience::new(
+            active,
+            &runtime.load,
+            pending,
+            self.received.context.received_at,
+        );
+        let breaker = &active.destination.breaker;
+        let tenant = self.received.tenant;
+        let result = loop {
+            if let Ok(result) = timeout(patience.check_interval(), &mut attempts).await {
+                break result;
+            }
+            // A slow destination that is the worker's only one delays nobody else, but a low rate can outlast the queue's limits.
+            let is_slow = !lease.has_failed() && !breaker.blocks(tenant);
+            let may_move = !is_slow
+                || active.destination.has_low_rate()
+                || active.is_refetch_suspended() == Some(true)
+                || self.worker.work.routing.load().has_several_destinations();
+            // Another tenant's hold may end with the next probe.
+            let is_due =
+                breaker.is_open() || breaker.throttle.has_limited(tenant) || patience.has_ended();
+            if !(may_move && is_due && self.hold.lasts().await) {
+                continue;
+            }
+            if is_slow {
+                active.load.set_slow(true);
+            }
+            lease.moving.cancel();
+            if let Some(result) = (&mut attempts).now_or_never() {
+                break result;
+            }
+            if runtime.detached_bytes.load(Relaxed) < runtime.limits.max_bytes {
+                return Box::pin(self.detach(target, attempts)).await.map(|()| None);
+            }
+        };
+        drop(patience);
+        match result {
+            Ok(()) => self.delivered(target.destination).await.map(|()| None),
+            Err(Undelivered::Cancelled) => Err(WorkError::Stopping),
+            Err(Undelivered::Failed(failed)) => Ok(Some(AddReason::Failed(failed))),
+            Err(Undelivered::Deferred(delay, history)) => {
+                Ok(Some(AddReason::Waiting(delay, history)))
+            }
+            // The entry's turn applies the current routes and filters.
+            Err(Undelivered::RoutesChanged | Undelivered::Filtered) => {
+                Ok(Some(AddReason::Waiting(Duration::ZERO, None)))
+            }
+        }
+    }
+
+    /// Returns the attempts as a future that borrows nothing, so that it can outlast the message.
+    fn attempts(
+        &self,
+        name: &str,
+        origin: Origin,
+        lease: Arc<MovableLease<H>>,
+    ) -> BoxFuture<'static, AttemptResult> {
+        let (work, message) = (Arc::clone(&self.worker.work), Arc::clone(self.message));
+        let has_passed = !self.routed.undecided.contains(&name);
+        let (name, version) = (name.to_owned(), self.routing.version);
+        Box::pin(async move {
+            let received = Received::read_unresolved(&message.0);
+            let received =
+                received.map_err(|error| Undelivered::Failed(unattempted(error.to_string())))?;
+            let selection = Selection {
+                name: &name,
+                message: &message.0,
+                cache: &message.1,
+                has_passed,
+                version,
+                history: None,
+            };
+            work.attempts(selection, &received, origin, &*lease).await
+        })
+    }
+
+    /// Adds an event whose attempt is in progress, and passes the attempt on to the backlog's tasks.
+    async fn detach(
+        &self,
+        target: &Target<'_>,
+        attempts: BoxFuture<'static, AttemptResult>,
+    ) -> Result<(), WorkError> {
+        let attempt = AbortOnDropHandle::new(tokio::spawn(attempts));
+        let added = self.add(target, AddReason::InAttempt).await;
+        match added {
+            Ok((key, mut new)) if key.is_leased() => {
+                let (size, position) = (new.entry.encode()?.len(), new.position);
+                self.worker.adopt(
+                    key,
+                    PlacedEntry {
+                        position,
+                        size,
+                        entry: new.entry,
+                    },
+                    attempt,
+                );
+                Ok(())
+            }
+            // Without the lease, only the message keeps the key's next event from starting during the attempt.
+            added => {
+                let _ = attempt.await;
+                added.map(drop)
+            }
+        }
+    }
+
+    async fn delivered(&self, name: &str) -> Result<(), WorkError> {
+        failpoint::here(failpoint::AFTER_EFFECT);
+        self.worker.runtime.load.count_delivery();
+        // Once a progress record names the destination, no redelivery would record this step again.
+        if self.routed.selected.len() > 1 {
+            self.worker.work.telemetry.history.flush().await;
+        }
+        let mut progress = self.progress.lock().await;
+        progress.done.push(name.to_owned());
+        progress.remaining -= 1;
+        // The last destination needs no progress record, because the message is acknowledged next.
+        if progress.remaining > 0 {
+            let (work, backlog) = (&self.worker.work, &self.worker.runtime.backlog);
+            let write = || backlog.progress(self.event.known_by(), &progress.done);
+            Box::pin(work.insist(self.event.group(), &**self.hold, write)).await?;
+            progress.is_noted = true;
+            failpoint::here(failpoint::AFTER_PROGRESS);
+            work.finish_items(self.event, name).await;
+        }
+        Ok(())
+    }
+
+    /// Adds the event to the target's backlog.
+    async fn add(
+        &self,
+        target: &Target<'_>,
+        reason: AddReason,
+    ) -> Result<(KeyBacklog, NewEntry), WorkError> {
+        let BacklogWorker { work, runtime } = self.worker;
+        let event = work.keep_held(self.event, &**self.hold).await?;
+        let routed = RoutedEvent {
+            routing: self.routing,
+            received: self.received,
+            routed: self.routed,
+        };
+        let mut new = routed.entry_after(self.records, &event, target.destination, reason);
+        let id = BacklogId::new(self.event.group(), target.destination);
+        let mut key = runtime.backlog.key(id, target.record.cloned());
+        self.check_enabled(target)?;
+        let was_parked = key.state() == Some(BacklogState::Parked);
+        let is_parking = was_parked || matches!(new.reason, AddReason::Failed(_));
+        failpoint::here(if is_parking {
+            failpoint::BEFORE_PARK
+        } else {
+            failpoint::BEFORE_BACKLOG
+        });
+
+        // The audit record is written first, so that a crash can repeat it but cannot lose it.
+        let is_audited = key.is_released_by(&new);
+        if is_audited {
+            self.audit_retry().await?;
+        }
+
+        let mut progress = self.progress.lock().await;
+        let mut done = progress.done.clone();
+        done.push(target.destination.to_owned());
+        let mut result = key.add(&mut new, Some(&done)).await;
+        while let Err(error) = result {
+            work.parking_failed(self.event.group(), &**self.hold, error)
+                .await?;
+            self.check_enabled(target)?;
+            result = self.add_again(&mut key, &mut new, &done).await;
+        }
+        work.parking_succeeded();
+        let outcome = match (&new.reason, key.state()) {
+            (AddReason::Failed(failed), _) => {
+                report_parked(&work.telemetry, self.event, failed);
+                DispatchOutcome::Parked
+            }
+            (_, Some(BacklogState::Parked | BacklogState::Retry)) => DispatchOutcome::Followed,
+            _ => DispatchOutcome::Backlogged,
+        };
+        if outcome != DispatchOutcome::Parked {
+            work.telemetry.history.waiting(
+                self.event,
+                target.destination,
+                outcome == DispatchOutcome::Followed,
+            );
+        }
+        (progress.done, progress.is_noted) = (done, true);
+        (progress.remaining, progress.outcome) =
+            (progress.remaining - 1, progress.outcome.max(outcome));
+        drop(progress);
+
+        failpoint::here(if is_parking {
+            failpoint::AFTER_PARK
+        } else {
+            failpoint::AFTER_BACKLOG
+        });
+        if was_parked && !is_audited && key.state() == Some(BacklogState::Retry) {
+            self.audit_retry().await?;
+        }
+        self.worker.notify_of(&key);
+        Ok((key, new))
+    }
+
+    /// Fails if the key has no backlog yet, and `migrate --revert` has turned the backlog off since the event's dispatch
+    /// began. The event then stays in the queue.
+    fn check_enabled(&self, target: &Target<'_>) -> Result<(), WorkError> {
+        match target.must_wait || self.worker.runtime.backlog.is_enabled() {
+            true => Ok(()),
+            false => Err(WorkError::Stopping),
+        }
+    }
+
+    /// Repeats a write that failed. The write may have been applied, and its entry may even have been delivered since.
+    async fn add_again(
+        &self,
+        key: &mut KeyBacklog,
+        new: &mut NewEntry,
+        done: &[String],
+    ) -> Result<(), ParkingError> {
+        key.refresh().await?;
+        let stored = self.worker.work.parking.done(self.event.known_by()).await?;
+        match done.iter().all(|name| stored.contains(name)) {
+            true => Ok(()),
+            false => key.add(new, Some(done)).await,
+        }
+    }
+
+    /// Writes the audit record for a retry that the arrival of this event starts.
+    async fn audit_retry(&self) -> Result<(), ParkingError> {
+        let mut change = Change::retry_for(self.event, wall_ms());
+        change.steps.clear();
+        let write = || self.worker.runtime.backlog.store.change_for_all(&change);
+        self.worker
+            .work
+            .insist(self.event.group(), &**self.hold, write)
+            .await
+    }
+}

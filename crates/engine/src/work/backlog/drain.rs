@@ -1,0 +1,238 @@
+//! Delivers the entries of one key at one destination, in order.
+
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use hookgate_delivery::broker::REST;
+use hookgate_delivery::clock::wall_ms;
+use hookgate_delivery::destination::Deliver;
+use hookgate_delivery::parking::backlog::key::{KeyBacklog, Release, RemovalReason};
+use hookgate_delivery::parking::backlog::record::{
+    BacklogId, BacklogState, KeyRecord, PlacedEntry,
+};
+use hookgate_delivery::parking::{Parking, ParkingError};
+use tokio::time::{Instant, sleep};
+use tokio_util::task::AbortOnDropHandle;
+
+use super::BacklogWorker;
+use super::clearance::{Clearance, Way};
+use super::lease::EntryLease;
+use super::scheduler::DrainReason;
+use super::settle::EntryResult;
+use super::turn::EntryTurn;
+use crate::work::WorkLease as _;
+use crate::work::attempts::{AttemptResult, Undelivered};
+use crate::work::rate::RateSchedule;
+
+/// How long a waiting key may keep its place while other keys of its destination are due.
+const TIME_SLICE: Duration = Duration::from_secs(1);
+
+/// How long a key that another task has leased keeps its place.
+const LEASED_DELAY: Duration = Duration::from_millis(100);
+
+/// The number of interruptions after which an entry is not attempted together with other such entries.
+const SUSPECT: u32 = 2;
+
+impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
+    /// Delivers a key's entries until one fails, none is left, or other keys are to have their turn.
+    pub(crate) async fn drain_key(&self, id: BacklogId, reason: DrainReason<'_>) {
+        let mut key = self.runtime.backlog.key(id, None);
+        if let Err(error) = self.drain_if_due(&mut key, reason).await {
+            self.log_failure(key.id(), &error);
+            self.work.stop.run_until_cancelled(sleep(REST)).await;
+        }
+    }
+
+    async fn drain_if_due(
+        &self,
+        key: &mut KeyBacklog,
+        reason: DrainReason<'_>,
+    ) -> Result<(), ParkingError> {
+        let clearance = self.clearance(key).await?;
+        key.correct_times().await?;
+        if key.record().is_some_and(KeyRecord::is_suspended) {
+            return Box::pin(self.reconsider(key)).await;
+        }
+        let (now, state) = (wall_ms(), reason.state());
+        let record = key
+            .record()
+            .filter(|record| record.state == state && (!record.is_waiting() || record.due <= now));
+        let Some(record) = record else {
+            return Ok(());
+        };
+        if key.is_leased_elsewhere(now) {
+            // The next search may find the key again.
+            self.work
+                .stop
+                .run_until_cancelled(sleep(LEASED_DELAY))
+                .await;
+            return Ok(());
+        }
+        let _resources = match reason {
+            DrainReason::Due(drain) => {
+                let is_suspect = record.interrupted + u32::from(record.lease.is_some()) >= SUSPECT;
+                let reserved = self.work.stop.run_until_cancelled(drain.reserve(
+                    &self.runtime,
+                    record.largest,
+                    is_suspect,
+                ));
+                let Some(reserved) = reserved.await else {
+                    return Ok(());
+                };
+                Some(reserved)
+            }
+            DrainReason::Retry(_) => None,
+        };
+        Box::pin(self.drain_entries(key, reason, clearance)).await
+    }
+
+    async fn drain_entries(
+        &self,
+        key: &mut KeyBacklog,
+        reason: DrainReason<'_>,
+        mut clearance: Option<Clearance>,
+    ) -> Result<(), ParkingError> {
+        let work = &self.work;
+        let state = reason.state();
+        let started = Instant::now();
+        let own_rate = RateSchedule::default();
+        let mut next = key.first().await?;
+        while let Some(entry) = next {
+            if !(clearance.as_ref()).is_some_and(|clearance| clearance.reaches(&entry.position)) {
+                clearance = self.clearance(key).await?;
+            }
+            let record = key
+                .record()
+                .filter(|record| record.first == entry.position && record.state == state);
+            let Some(record) = record.cloned() else {
+                return self.release_key(key, &entry, Release::Unchanged).await;
+            };
+            let must_yield = || self.postponement(&record, reason).is_some();
+            let mut lease = EntryLease::new(key, &entry, state, &work.stop, &work.telemetry);
+            lease.must_yield = &must_yield;
+            let began = Instant::now();
+            let turn = EntryTurn {
+                worker: self,
+                record: &record,
+                entry: &entry,
+                lease: &lease,
+                clearance: clearance.as_ref(),
+                reason,
+                own_rate: &own_rate,
+            };
+            let turn = lease.during(Box::pin(turn.run()));
+            let result = self.runtime.cut.run_until_cancelled(turn).await;
+            // A lease that could not be written ends the turn in the same way as one that was denied.
+            let is_unleased = !lease.over().is_cancelled() && !key.is_leased();
+            let result = match result.unwrap_or(Ok(EntryResult::Kept(Release::Unchanged))) {
+                Ok(result) => result,
+                Err(error) => {
+                    return self
+                        .release_key(key, &entry, Release::Unchanged)
+                        .await
+                        .and(Err(error));
+                }
+            };
+            let mut continues = !work.stop.is_cancelled();
+            if let DrainReason::Due(drain) = reason {
+                continues &= started.elapsed() < TIME_SLICE || !drain.is_saturated();
+                if matches!(result, EntryResult::Removed(RemovalReason::Delivered))
+                    && let Some(active) = work.routing.load().get(&record.id.destination)
+                {
+                    active.load.drained(began.elapsed(), drain.is_saturated());
+                }
+            }
+            if is_unleased && matches!(result, EntryResult::Kept(_)) {
+                if let Some(delay) = self.postponement(&record, reason) {
+                    return key.postpone(delay).await;
+                }
+                work.stop.run_until_cancelled(sleep(REST)).await;
+            }
+            let is_blocked = matches!(result, EntryResult::Blocked);
+            next = self
+                .settle(key, &entry, result, continues.then_some(state))
+                .await?;
+            if is_blocked && !work.stop.is_cancelled() {
+                match Box::pin(self.clear_the_way(key, &entry.entry.event)).await? {
+                    Way::Free(given) => clearance = given,
+                    Way::Blocked(release) => {
+                        return Box::pin(self.postpone(key, state, release)).await;
+                    }
+                }
+                key.refresh().await?;
+                next = key.first().await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns how long to postpone a key whose tenant is rate-limited, so that the keys of other tenants are reached.
+    fn postponement(&self, record: &KeyRecord, reason: DrainReason<'_>) -> Option<Duration> {
+        let routing = self.work.routing.load();
+        let active = routing
+            .get(&record.id.destination)
+            .filter(|active| !active.declaration.is_owned)?;
+        let reshaper = active.declaration.reshaper.as_ref();
+        let refetch = reshaper.and_then(|reshaper| reshaper.refetch.as_ref());
+        std::iter::once(&active.destination.breaker)
+            .chain(refetch.map(|refetch| &refetch.api.breaker))
+            .find_map(|breaker| {
+                breaker
+                    .throttle
+                    .postponement(&record.route.tenant, &record.id.key)
+            })
+            .filter(
+                |_| matches!(reason, DrainReason::Due(drain) if drain.is_crowded(&self.runtime)),
+            )
+    }
+
+    /// Applies `release` to a key that is not leased.
+    async fn postpone(
+        &self,
+        key: &mut KeyBacklog,
+        state: BacklogState,
+        release: Release,
+    ) -> Result<(), ParkingError> {
+        if let Release::Later(delay, _) = release {
+            key.postpone(delay).await?;
+        } else if !matches!(release, Release::Unchanged)
+            && let Some(first) = key.first().await?
+        {
+            let work = &self.work;
+            EntryLease::new(key, &first, state, &work.stop, &work.telemetry)
+                .is_acquired()
+                .await;
+            self.release_key(key, &first, release).await?;
+        }
+        Ok(())
+    }
+
+    /// Takes over an attempt that has outlasted its message, and stores its result. `key` is leased.
+    pub(super) fn adopt(
+        &self,
+        mut key: KeyBacklog,
+        entry: PlacedEntry,
+        attempt: AbortOnDropHandle<AttemptResult>,
+    ) {
+        let (worker, running) = (self.clone(), self.register(key.id()));
+        self.runtime.detached_bytes.fetch_add(entry.size, Relaxed);
+        self.runtime.spawn(async move {
+            let BacklogWorker { work, runtime } = &worker;
+            let lease = EntryLease::new(
+                &mut key,
+                &entry,
+                BacklogState::Waiting,
+                &work.stop,
+                &work.telemetry,
+            );
+            let result = runtime.cut.run_until_cancelled(lease.during(attempt)).await;
+            let result = result
+                .and_then(Result::ok)
+                .unwrap_or(Err(Undelivered::Cancelled));
+            // A failure has been logged. The entry is then sent again.
+            let _ = worker.settle(&mut key, &entry, result.into(), None).await;
+            runtime.detached_bytes.fetch_sub(entry.size, Relaxed);
+            drop(running);
+        });
+    }
+}

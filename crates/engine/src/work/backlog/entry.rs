@@ -1,0 +1,103 @@
+//! Builds the entries of a routed event.
+
+use std::time::Duration;
+
+use hookgate_delivery::clock::wall_ms;
+use hookgate_delivery::destination::Deliver;
+use hookgate_delivery::event::Event;
+use hookgate_delivery::guard;
+use hookgate_delivery::parking::backlog::key::{AddReason, NewEntry};
+use hookgate_delivery::parking::backlog::record::{BacklogEntry, EntryRoute, KeyRecord};
+use hookgate_delivery::parking::backlog::route_check::RouteCheck;
+use hookgate_message::Received;
+
+use super::route_rules::RouteRules;
+use crate::routing::Routing;
+use crate::routing::changes::without;
+use crate::routing::filter::FilterResult;
+
+/// An event with its destinations, and the version of the routes that selected them.
+pub(crate) struct RoutedEvent<'a, D> {
+    pub routing: &'a Routing<D>,
+    pub received: &'a Received<'a>,
+    pub routed: &'a FilterResult<'a>,
+}
+
+/// Returns the reason for adding an event that comes from `record`. An operator's retry continues at the new destination.
+pub(super) fn inherited_reason(record: &KeyRecord) -> AddReason {
+    if record.is_waiting() {
+        AddReason::Waiting(Duration::ZERO, None)
+    } else {
+        AddReason::Retry(record.rate, None)
+    }
+}
+
+/// Returns the key of a held event's progress record. The record of its message is deleted when that is acknowledged.
+pub(super) fn held_progress_key(event: &Event) -> String {
+    format!("held:{}:{}", event.sequence, event.known_by())
+}
+
+impl<D: Deliver> RoutedEvent<'_, D> {
+    /// Like [`Self::entry`], for an event that comes after those in the key's `records`.
+    pub fn entry_after(
+        &self,
+        records: &[KeyRecord],
+        kept: &Event,
+        destination: &str,
+        reason: AddReason,
+    ) -> NewEntry {
+        let mut new = self.entry(kept, destination, reason);
+        let mut others = records
+            .iter()
+            .filter(|record| record.id.destination != destination)
+            .peekable();
+        if let Some(rules) = others
+            .peek()
+            .map(|record| RouteRules::new(self.routing, record))
+            && others.any(|record| rules.is_moving_to(record, destination))
+        {
+            new.entry.mark_behind_handover();
+        }
+        new
+    }
+
+    /// Returns the entry for one destination. `kept` is the event as the store must hold it.
+    pub fn entry(&self, kept: &Event, destination: &str, reason: AddReason) -> NewEntry {
+        let Self {
+            routing,
+            received,
+            routed,
+        } = *self;
+        let guarded = routing
+            .get(destination)
+            .filter(|to| to.destination.call.guards_sequence())
+            .and_then(|_| guard::sequence(received).ok())
+            .map(guard::place);
+        let owned = |names: Vec<&str>| names.into_iter().map(str::to_owned).collect();
+        let mut matched = [&routed.selected[..], &routed.excluded].concat();
+        matched.sort_unstable();
+        let mut route = EntryRoute {
+            others: owned(without(&routed.selected, &[destination])),
+            matched: Some(owned(matched)),
+            ..EntryRoute::of(received)
+        };
+        routing.note_undecided(&mut route, received, destination, &routed.undecided);
+        let failed = match &reason {
+            AddReason::Failed(failed) => Some(failed.clone()),
+            AddReason::Waiting(..) | AddReason::InAttempt | AddReason::Retry(..) => None,
+        };
+        NewEntry {
+            is_guarded: guarded.is_some(),
+            position: guarded.unwrap_or_else(|| kept.sequence.clone()),
+            entry: BacklogEntry {
+                event: kept.clone(),
+                added_at: wall_ms(),
+                route,
+                moved_from: None,
+                failed,
+            },
+            reason,
+            check: RouteCheck::new(&routing.source_routes(received.tenant, received.source)),
+        }
+    }
+}

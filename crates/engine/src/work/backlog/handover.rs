@@ -1,0 +1,243 @@
+//! Reviews the entries of a key after a change of the routes, and hands them over to the destinations that replace theirs.
+
+use std::time::Duration;
+
+use hookgate_delivery::clock::wall_ms;
+use hookgate_delivery::destination::Deliver;
+use hookgate_delivery::parking::backlog::key::{KeyBacklog, Release};
+use hookgate_delivery::parking::backlog::mixed_fleet::CopiedRange;
+use hookgate_delivery::parking::backlog::record::{
+    BacklogId, BacklogState, KeyRecord, PlacedEntry,
+};
+use hookgate_delivery::parking::backlog::route_check::ReviewResult;
+use hookgate_delivery::parking::backlog::store::after_position;
+use hookgate_delivery::parking::{EVENTS_PAGE, Parking, ParkingError};
+use hookgate_delivery::{failpoint, guard};
+use hookgate_message::Received;
+
+use super::BacklogWorker;
+use super::entry::{RoutedEvent, inherited_reason};
+use super::route_rules::{Handover, RouteRules};
+use crate::routing::Routing;
+use crate::routing::changes::without;
+use crate::work::LOG_TARGET;
+
+/// The size in bytes above which a page has only one entry.
+const PAGE_BYTES: usize = 128 << 10;
+
+/// The maximum number of keys whose review a worker remembers by itself.
+const MAX_REMEMBERED: usize = 10_000;
+
+/// Reads the entries that a record had, a page at a time.
+struct EntryCursor<'a> {
+    record: &'a KeyRecord,
+    from: String,
+    page: std::vec::IntoIter<PlacedEntry>,
+}
+
+impl<'a> EntryCursor<'a> {
+    fn new(record: &'a KeyRecord) -> Self {
+        Self {
+            record,
+            from: record.first.clone(),
+            page: Vec::new().into_iter(),
+        }
+    }
+
+    async fn next(&mut self, key: &KeyBacklog) -> Result<Option<PlacedEntry>, ParkingError> {
+        if self.page.len() == 0 && self.from <= self.record.last {
+            let limit = (PAGE_BYTES / self.record.largest.max(1)).clamp(1, EVENTS_PAGE);
+            let page = key.store().entries(key.id(), &self.from, limit).await?;
+            self.page = page.into_iter();
+        }
+        Ok((self.page.next()).inspect(|entry| self.from = after_position(&entry.position)))
+    }
+}
+
+impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
+    /// Returns whether `destination` has to give or receive any of a key's entries. It needs no lease, and moves nothing.
+    pub(super) async fn is_involved(
+        &self,
+        key: &mut KeyBacklog,
+        rules: &RouteRules<'_, D>,
+        destination: &str,
+    ) -> Result<bool, ParkingError> {
+        if let Some(record) = key
+            .record()
+            .filter(|record| record.check.is_complete(&rules.routes))
+        {
+            return Ok(!record.check.is_settled(&rules.routes, destination));
+        }
+        let ticket = key.begin_review(&rules.routes).await?;
+        let Some((ticket, record)) = ticket.zip(key.record().cloned()) else {
+            return Ok(false);
+        };
+        let mut result = ReviewResult::default();
+        let mut entries = EntryCursor::new(&record);
+        if let Some((digest, from)) = self.runtime.reviewed.lock().await.remove(&record.id)
+            && digest == rules.routes.digest
+            && record.check.is_blank()
+        {
+            entries.from = from;
+        }
+        while let Some(entry) = entries.next(key).await? {
+            if let Some(handover) = rules.handover(&record, &entry) {
+                let names = handover
+                    .successors
+                    .into_iter()
+                    .chain([&*record.id.destination]);
+                result.pending.extend(names.map(str::to_owned));
+            }
+        }
+        let is_matched = |route| rules.is_matched(route, &record.id.destination);
+        if record.check.is_blank() && result.pending.is_empty() && record.routes().all(is_matched) {
+            let mut reviewed = self.runtime.reviewed.lock().await;
+            if reviewed.len() >= MAX_REMEMBERED {
+                reviewed.clear();
+            }
+            reviewed.insert(record.id.clone(), (rules.routes.digest, entries.from));
+        }
+        key.end_review(ticket, &rules.routes, &result, None).await?;
+        Ok(result.pending.contains(destination))
+    }
+
+    /// Returns whether a record is better left to another worker, which has newer routes.
+    pub(super) fn is_outdated(&self, rules: &RouteRules<'_, D>, record: &KeyRecord) -> bool {
+        self.runtime.backlog.store.is_shared() && record.check.is_newer_than(&rules.routes)
+    }
+
+    /// Hands over all entries of a key that need it. Returns false if that has to be tried again.
+    pub(super) async fn hand_over(
+        &self,
+        key: &mut KeyBacklog,
+        rules: &RouteRules<'_, D>,
+    ) -> Result<bool, ParkingError> {
+        self.resume(key).await?;
+        let Some(before) = key.record().cloned() else {
+            return Ok(true);
+        };
+        if !key.lease_for_handover().await? {
+            return Ok(false);
+        }
+        let result = Box::pin(self.hand_over_leased(key, rules)).await;
+        // A first entry that stays keeps its backoff delay.
+        let delay =
+            Duration::from_millis(before.due.saturating_sub(wall_ms().max(before.written_at)));
+        key.release(&before.first, &Release::Later(delay, None))
+            .await?;
+        self.notify_of(key);
+        result
+    }
+
+    async fn hand_over_leased(
+        &self,
+        key: &mut KeyBacklog,
+        rules: &RouteRules<'_, D>,
+    ) -> Result<bool, ParkingError> {
+        let ticket = key.begin_review(&rules.routes).await?;
+        let Some((ticket, record)) = ticket.zip(key.record().cloned()) else {
+            return Ok(true);
+        };
+        let name = &*record.id.destination;
+        let mut has_gap = false;
+        let mut has_copied = false;
+        let mut range = CopiedRange::new(&rules.routes);
+        let mut result = ReviewResult::default();
+        let mut entries = EntryCursor::new(&record);
+        while let Some(entry) = entries.next(key).await? {
+            let is_current = RouteRules::new(&self.work.routing.load(), &record)
+                .routes
+                .digest
+                == rules.routes.digest;
+            let is_stopped =
+                self.work.stop.is_cancelled() || key.state() == Some(BacklogState::Parked);
+            if !is_current || is_stopped || !key.keep_lease().await? {
+                return Ok(false);
+            }
+            range.include(&entry);
+            let Some(handover) = rules.handover(&record, &entry) else {
+                has_gap |= !rules.is_matched(&entry.entry.route, name)
+                    && !record.check.is_copied(&rules.routes, &entry.position);
+                continue;
+            };
+            if !self
+                .copy_entry(&record, &entry, rules.routing, &handover)
+                .await?
+            {
+                return Ok(false);
+            }
+            failpoint::here(failpoint::AFTER_REROUTE);
+            let Some(reason) = handover.removal else {
+                has_copied = true;
+                if !has_gap {
+                    result.copied = Some(entry.position);
+                }
+                continue;
+            };
+            self.remove_entry(key, &entry, reason, Some(record.state))
+                .await?;
+        }
+        if !key.is_leased() {
+            return Ok(key.record().is_none());
+        }
+        if has_copied {
+            tracing::warn!(
+                target: LOG_TARGET, key = record.id.key, destination = name,
+                "this worker did not see the routes change: waiting events were copied to their new destinations, and also stay"
+            );
+        }
+        key.end_review(ticket, &rules.routes, &result, has_copied.then_some(&range))
+            .await?;
+        Ok(true)
+    }
+
+    /// Writes an entry to the backlogs of its successors. Returns false if that has to be tried again.
+    pub(super) async fn copy_entry(
+        &self,
+        record: &KeyRecord,
+        entry: &PlacedEntry,
+        routing: &Routing<D>,
+        Handover {
+            successors, routed, ..
+        }: &Handover<'_>,
+    ) -> Result<bool, ParkingError> {
+        let stored = &entry.entry;
+        let telemetry = &self.work.telemetry;
+        let message = stored.event.whole();
+        let received = &Received::read_unresolved(&message).map_err(ParkingError::damaged)?;
+        let event = RoutedEvent {
+            routing,
+            received,
+            routed,
+        };
+        let reached = [record.served(&stored.route), successors.clone()].concat();
+        telemetry.history.event(&stored.event);
+        for name in without(successors, &routed.excluded) {
+            let Ok(kept) = self.work.keep(&stored.event).await else {
+                return Ok(false);
+            };
+            let mut new = event.entry(&kept, name, inherited_reason(record));
+            new.entry
+                .route
+                .others
+                .retain(|other| reached.contains(&other.as_str()));
+            // An event that was parked in the provider's sequence has lost its place in the queue's.
+            if !new.is_guarded && new.position.starts_with(guard::PLACE_PREFIX) {
+                new.position.clone_from(&entry.position);
+            }
+            new.entry.moved_from = Some(record.id.destination.clone());
+            let mut key = self
+                .runtime
+                .backlog
+                .key(BacklogId::new(&record.id.key, name), None);
+            key.refresh().await?;
+            if !key.accept_handover(&mut new).await? {
+                return Ok(false);
+            }
+            telemetry.history.waiting(&stored.event, name, false);
+            self.notify_of(&key);
+        }
+        telemetry.filtered(received, &without(successors, &routed.selected));
+        Ok(true)
+    }
+}

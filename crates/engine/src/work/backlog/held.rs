@@ -1,0 +1,77 @@
+//! Routes the events that have waited while their tenant was paused or unknown.
+
+use hookgate_delivery::broker::REST;
+use hookgate_delivery::destination::Deliver;
+use hookgate_delivery::failpoint;
+use hookgate_delivery::parking::backlog::key::{Release, RemovalReason};
+use hookgate_delivery::parking::backlog::record::{BacklogEntry, BacklogId, KeyRecord};
+use hookgate_delivery::parking::unrouted::NO_ROUTE;
+use hookgate_delivery::parking::{Parking, ParkingError};
+use hookgate_message::Received;
+
+use super::BacklogWorker;
+use super::entry::{RoutedEvent, held_progress_key, inherited_reason};
+use super::settle::EntryResult;
+use crate::reshape::input::InputCache;
+use crate::routing::changes::without;
+use crate::work::delivery::unattempted_at;
+
+impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
+    /// Adds a held event to the backlogs of its destinations. The caller has the lease on `record`.
+    pub(super) async fn route_held(
+        &self,
+        record: &KeyRecord,
+        BacklogEntry { event, route, .. }: &BacklogEntry,
+        received: &Received<'_>,
+    ) -> Result<EntryResult, ParkingError> {
+        let routing = &*self.work.routing.load_full();
+        let cache = InputCache::default();
+        let routed = routing.filter(received, (!event.is_large()).then_some(&cache));
+        let progress = held_progress_key(event);
+        let mut done = self.work.parking.done(&progress).await?;
+        done.extend(
+            without(&record.served(route), &done)
+                .into_iter()
+                .map(str::to_owned),
+        );
+        let Some(routed) = &routed else {
+            if self.work.skips(event, &done) {
+                return Ok(EntryResult::Removed(RemovalReason::Unmatched));
+            }
+            let failed = unattempted_at(&record.id.destination, NO_ROUTE.into());
+            return Ok(EntryResult::Kept(Release::Parked(failed)));
+        };
+        for name in without(&routed.selected, &done) {
+            let Ok(kept) = self.work.keep(event).await else {
+                return Ok(EntryResult::Kept(Release::Later(REST, None)));
+            };
+            let mut key = self
+                .runtime
+                .backlog
+                .key(BacklogId::new(&record.id.key, name), None);
+            done.push(name.to_owned());
+            let records = key.refresh_all().await?;
+            let mut new = RoutedEvent {
+                routing,
+                received,
+                routed,
+            }
+            .entry_after(&records, &kept, name, inherited_reason(record));
+            key.add_with_progress(&mut new, Some((&progress, &done)))
+                .await?;
+            self.work.telemetry.history.waiting(event, name, false);
+            self.notify_of(&key);
+        }
+        self.work
+            .telemetry
+            .filtered(received, &without(&routed.excluded, &done));
+        failpoint::here(failpoint::AFTER_REROUTE);
+        Ok(EntryResult::Removed(
+            if done.is_empty() && routed.excluded.is_empty() {
+                RemovalReason::DroppedByRoutes
+            } else {
+                RemovalReason::Routed
+            },
+        ))
+    }
+}

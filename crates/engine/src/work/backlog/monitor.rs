@@ -1,0 +1,163 @@
+//! Polls the store, so that a pause applies to all workers and any worker drains any backlog.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use hookgate_delivery::broker::REST;
+use hookgate_delivery::clock::wall_ms;
+use hookgate_delivery::destination::Deliver;
+use hookgate_delivery::parking::backlog::settings::BacklogSettings;
+use hookgate_delivery::parking::backlog::{BacklogSize, BacklogSnapshot};
+use hookgate_delivery::parking::{Parking, ParkingError};
+use hookgate_delivery::program;
+use tokio::sync::oneshot;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::{BacklogRuntime, BacklogWorker};
+use crate::work::LOG_TARGET;
+
+/// How often the age of each backlog is read, and its due keys are searched without a local reason.
+const SLOW_POLL: Duration = Duration::from_secs(5);
+
+/// The number of destinations whose ages are read concurrently.
+const CONCURRENT_READS: usize = 16;
+
+/// How long a command waits for a new reading before it uses the previous one.
+const READ_TIMEOUT: Duration = Duration::from_secs(2);
+
+impl BacklogRuntime {
+    /// Returns a snapshot that is no older than this call, unless the store is slow or failing.
+    pub async fn current(&self) -> Arc<BacklogSnapshot> {
+        let (request, ended) = oneshot::channel();
+        let mut requests = self.poll_requests.lock().await;
+        requests.retain(|request| !request.is_closed());
+        requests.push(request);
+        drop(requests);
+        self.refresh.notify_one();
+        let _ = timeout(READ_TIMEOUT, ended).await;
+        self.backlog.snapshot.load_full()
+    }
+}
+
+impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
+    /// Polls the store until the future is dropped.
+    pub(crate) async fn monitor(&self) {
+        // A handover has to release its lease at shutdown, so it must outlive this future.
+        let worker = self.clone();
+        self.runtime.spawn(async move {
+            let sweeps = Box::pin(worker.sweep_until_stopped());
+            worker.runtime.cut.run_until_cancelled(sweeps).await;
+        });
+        let clean = async {
+            loop {
+                sleep(SLOW_POLL).await;
+                // The polls log a failure of the store.
+                let _ = Box::pin(self.remove_deleted_pauses()).await;
+            }
+        };
+        tokio::join!(self.poll_forever(), clean);
+    }
+
+    async fn poll_forever(&self) {
+        let mut last_full = Instant::now();
+        loop {
+            let is_full = last_full.elapsed() >= SLOW_POLL;
+            if is_full {
+                last_full = Instant::now();
+            }
+            let requests = std::mem::take(&mut *self.runtime.poll_requests.lock().await);
+            if let Err(error) = self.poll(is_full || !requests.is_empty()).await {
+                if let Some(line) = self.work.telemetry.parking_line("overview") {
+                    tracing::error!(
+                        target: LOG_TARGET, %error, left_out = line.left_out,
+                        "the parking store failed: backlogs and pauses cannot be read"
+                    );
+                }
+                sleep(REST).await;
+            }
+            drop(requests);
+            let interval = self.runtime.backlog.store.poll_interval();
+            let _ = timeout(interval, self.runtime.refresh.notified()).await;
+        }
+    }
+
+    /// Reads the settings and totals. Reads the ages only of new backlogs, unless `is_full`.
+    pub(crate) async fn poll(&self, is_full: bool) -> Result<(), ParkingError> {
+        let (backlog, _refreshing) = (&self.runtime.backlog, self.runtime.refreshing.lock().await);
+        let (overview, before) = (
+            backlog.store.overview().await?,
+            backlog.snapshot.load_full(),
+        );
+        let mut settings = BacklogSettings::of(&overview)?;
+        self.synchronize_pauses(&mut settings).await;
+        let mut events = BTreeMap::<String, u64>::new();
+        for ((destination, _), count) in overview.totals {
+            *events.entry(destination).or_default() += count;
+        }
+        let sizes = stream::iter(events).map(|(name, events)| {
+            let known = before
+                .sizes
+                .get(&name)
+                .and_then(|size| size.oldest)
+                .filter(|_| !is_full);
+            async move {
+                let oldest = match known {
+                    Some(oldest) => Some(oldest),
+                    None => backlog.store.oldest(&name).await?,
+                };
+                Ok::<_, ParkingError>((name, BacklogSize { events, oldest }))
+            }
+        });
+        let sizes: BTreeMap<_, _> = sizes
+            .buffer_unordered(CONCURRENT_READS)
+            .try_collect()
+            .await?;
+        self.log_switch(before.settings.is_enabled, settings.is_enabled);
+        let snapshot = Arc::new(BacklogSnapshot { settings, sizes });
+        backlog.snapshot.store(Arc::clone(&snapshot));
+        self.work.telemetry.backlog(&snapshot, &before, wall_ms());
+        self.runtime.loaded.cancel();
+        if is_full && snapshot.settings.is_enabled && backlog.store.is_shared() {
+            self.close_idle_circuits(&snapshot);
+        }
+        for (name, size) in &snapshot.sizes {
+            if is_full
+                || before
+                    .sizes
+                    .get(name)
+                    .is_none_or(|before| before.events != size.events)
+            {
+                self.wake(name);
+            }
+        }
+        Ok(())
+    }
+
+    /// Closes the open circuits of destinations whose backlog is empty. Another worker may have drained it, which leaves
+    /// this one without an event with which to probe.
+    fn close_idle_circuits(&self, snapshot: &BacklogSnapshot) {
+        for (name, active) in self.work.routing.load().iter() {
+            let breaker = &active.destination.breaker;
+            if breaker.is_open()
+                && !breaker.is_paused()
+                && !snapshot.sizes.contains_key(name)
+                && breaker.time_open().is_some_and(|open| open >= SLOW_POLL)
+            {
+                breaker.close_circuit();
+            }
+        }
+    }
+
+    fn log_switch(&self, was_enabled: bool, is_enabled: bool) {
+        match (self.runtime.loaded.is_cancelled(), was_enabled, is_enabled) {
+            (true, false, true) => tracing::info!(target: LOG_TARGET, "the backlog is on"),
+            (false, _, false) | (true, true, false) => tracing::warn!(
+                target: LOG_TARGET,
+                "the backlog is off, so one destination can delay the others: see `{} migrate --help`", program::name()
+            ),
+            _ => {}
+        }
+    }
+}

@@ -1,0 +1,247 @@
+//! Decides what the current routes mean for the stored entries of a key. Nothing here reads or writes the store.
+
+use hookgate_delivery::clock::wall_ms;
+use hookgate_delivery::destination::Deliver;
+use hookgate_delivery::parking::backlog::key::RemovalReason;
+use hookgate_delivery::parking::backlog::record::{
+    BacklogState, EntryRoute, KeyRecord, MAX_CLOCK_SKEW, PlacedEntry,
+};
+use hookgate_delivery::parking::backlog::route_check::SourceRoutes;
+use hookgate_message::Received;
+
+use crate::reshape::input::InputCache;
+use crate::routing::Routing;
+use crate::routing::changes::{Replacement, without};
+use crate::routing::filter::FilterResult;
+
+/// How long before an entry was stored its event may have been routed, in milliseconds.
+const ROUTING_MARGIN: u64 = 60_000;
+
+/// The writes that an entry needs.
+pub(super) struct Handover<'a> {
+    /// The destinations that get a copy, unless their filters exclude it.
+    pub successors: Vec<&'a str>,
+    pub routed: FilterResult<'a>,
+    /// `None` if the entry also stays.
+    pub removal: Option<RemovalReason>,
+}
+
+/// One version of the routes, applied to the records of one key.
+pub(super) struct RouteRules<'a, D> {
+    pub routing: &'a Routing<D>,
+    pub routes: SourceRoutes<'a>,
+}
+
+impl<'a, D: Deliver> RouteRules<'a, D> {
+    /// `record` is any record of the key, because all events of a key have the same source.
+    pub fn new(routing: &'a Routing<D>, record: &KeyRecord) -> Self {
+        Self {
+            routing,
+            routes: routing.source_routes(&record.route.tenant, &record.route.source),
+        }
+    }
+
+    fn matched(&self, route: &EntryRoute) -> Vec<&'a str> {
+        let names = self
+            .routing
+            .route_of(&route.tenant, &route.source, &route.kind);
+        names.unwrap_or_default()
+    }
+
+    pub fn is_matched(&self, route: &EntryRoute, destination: &str) -> bool {
+        self.matched(route).contains(&destination)
+    }
+
+    /// Judges by the types that a record lists whether an entry could go to a destination for which `is_asked` is true.
+    fn may_go_to(&self, record: &KeyRecord, is_asked: impl Fn(&str) -> bool) -> bool {
+        let own = &*record.id.destination;
+        !record.lists_all_routes()
+            || record.routes().any(|route| {
+                let mut names = self.matched(route);
+                if names.contains(&own) {
+                    names = without(&names, &record.served(route));
+                }
+                names.iter().any(|name| *name != own && is_asked(name))
+            })
+    }
+
+    /// Returns whether a record may have entries to hand over.
+    pub fn needs_review(&self, record: &KeyRecord) -> bool {
+        let own = &*record.id.destination;
+        let is_unmatched = |route| !self.is_matched(route, own);
+        if record.is_held() {
+            false
+        } else if record.check.is_settled(&self.routes, own) {
+            // The destination's routes may have changed and changed back.
+            !record.check.is_complete(&self.routes) && record.routes().any(is_unmatched)
+        } else {
+            // An earlier release erases the check with every write, which must not cause a review each time.
+            !record.check.is_blank()
+                || record.routes().any(is_unmatched)
+                || self.may_go_to(record, |_| true)
+        }
+    }
+
+    /// Returns whether another destination is settled, and its routes have not changed and changed back since.
+    fn is_settled(&self, record: &KeyRecord, destination: &str) -> bool {
+        let routed_at = record.oldest.min(wall_ms()).saturating_sub(ROUTING_MARGIN);
+        record.check.is_settled(&self.routes, destination)
+            && (record.check.is_complete(&self.routes)
+                || !self
+                    .routing
+                    .has_changed_after(routed_at, &record.route.tenant, destination))
+    }
+
+    /// Returns whether `destination` may have to wait for entries of another destination's record.
+    pub fn may_precede(&self, record: &KeyRecord, destination: &str) -> bool {
+        record.id.destination != destination
+            && self.needs_review(record)
+            && !self.is_settled(record, destination)
+            && self.may_go_to(record, |name| name == destination)
+    }
+
+    /// Like [`Self::may_precede`], but only if a type that the record lists now goes to `destination` instead.
+    pub fn is_moving_to(&self, record: &KeyRecord, destination: &str) -> bool {
+        self.may_precede(record, destination)
+            && record.routes().any(|route| {
+                !self.is_matched(route, &record.id.destination)
+                    && self.is_matched(route, destination)
+                    && !record.served(route).contains(&destination)
+            })
+    }
+
+    /// Returns whether a record must be dealt with before `destination` gets an event of the key.
+    pub fn blocks(&self, record: &KeyRecord, destination: &str) -> bool {
+        if record.id.destination == destination {
+            self.needs_review(record)
+        } else {
+            self.may_precede(record, destination)
+        }
+    }
+
+    pub fn is_removed(&self, record: &KeyRecord) -> bool {
+        self.routing.get(&record.id.destination).is_none()
+    }
+
+    /// Returns whether a record's entries stay where they are until an operator acts.
+    pub fn needs_operator(&self, record: &KeyRecord) -> bool {
+        record.state == BacklogState::Parked && (!record.is_suspended() || self.is_removed(record))
+    }
+
+    /// Returns whether the reason for a suspension may have ended. `records` include the key's parked records.
+    pub fn may_resume(&self, record: &KeyRecord, records: &[KeyRecord]) -> bool {
+        let own = &*record.id.destination;
+        let is_awaited = |other: &KeyRecord| {
+            self.needs_operator(other)
+                && other.check.is_complete(&self.routes)
+                && self.may_precede(other, own)
+        };
+        let can_deliver = self.routes.names(own) && !records.iter().any(is_awaited);
+        !self.needs_operator(record) && (can_deliver || self.needs_review(record))
+    }
+
+    fn replacement(&self, record: &KeyRecord, placed: &PlacedEntry) -> Replacement<'a> {
+        let own = &*record.id.destination;
+        let route = &placed.entry.route;
+        let known = match &route.matched {
+            Some(names) => names.iter().map(String::as_str).collect(),
+            None => [record.served(route), vec![own]].concat(),
+        };
+        let mut found = if route.may_stand_for_others() {
+            Replacement {
+                successors: without(&self.matched(route), &known),
+                is_certain: false,
+            }
+        } else {
+            self.routing
+                .replacement(route, &known, placed.entry.added_at, own)
+        };
+        // An earlier review has made the copies, or has seen that none are needed.
+        if !found.is_certain && (!route.may_stand_for_others() || self.is_matched(route, own)) {
+            let is_settled = |name| record.check.is_settled(&self.routes, name);
+            let is_done = is_settled(own)
+                || record.check.is_copied(&self.routes, &placed.position)
+                || record.is_in_copied_range(&self.routes, placed);
+            found
+                .successors
+                .retain(|name| !is_done && !is_settled(name));
+        }
+        found
+    }
+
+    /// Returns whether an operator has asked to apply the current routes, and not those before a later change.
+    fn applies_routes(&self, record: &KeyRecord) -> bool {
+        let retried_at = record
+            .retried_at
+            .filter(|_| record.state == BacklogState::Retry);
+        retried_at.is_some_and(|time| {
+            time <= wall_ms() + MAX_CLOCK_SKEW
+                && !self.routing.has_changed_after(
+                    time,
+                    &record.route.tenant,
+                    &record.id.destination,
+                )
+        })
+    }
+
+    /// Returns `None` if an entry just stays.
+    pub fn handover(&self, record: &KeyRecord, placed: &PlacedEntry) -> Option<Handover<'a>> {
+        let own = &*record.id.destination;
+        let route = &placed.entry.route;
+        let is_matched = self.is_matched(route, own);
+        if is_matched && !route.may_stand_for_others() {
+            return None;
+        }
+        let Replacement {
+            mut successors,
+            is_certain,
+        } = self.replacement(record, placed);
+        let is_retry = !is_matched && self.applies_routes(record);
+        if successors.is_empty() && !is_retry {
+            return None;
+        }
+        let message = placed.entry.event.whole();
+        let cache = InputCache::default();
+        let received = Received::read_unresolved(&message).ok()?;
+        let routed = self
+            .routing
+            .filter(&received, message.object().is_none().then_some(&cache))?;
+        if !is_certain {
+            successors = without(&successors, &routed.excluded);
+        }
+        if successors.is_empty()
+            && is_retry
+            && record.check.is_copied(&self.routes, &placed.position)
+        {
+            return Some(Handover {
+                successors,
+                routed,
+                removal: Some(RemovalReason::HandedOver),
+            });
+        }
+        // A destination that this worker has never known may be in another worker's configuration.
+        let is_dropped =
+            self.routing.drops(route) || (self.is_removed(record) && self.routing.knows(own));
+        if successors.is_empty() && is_retry && (is_dropped || !self.routes.names(own)) {
+            successors = without(&routed.selected, &record.served(route));
+            // A destination that was undecided has had its own entry.
+            let was_matched =
+                |name: &str| route.matched.iter().flatten().any(|other| other == name);
+            successors.retain(|name| !(routed.undecided.contains(name) && was_matched(name)));
+        }
+        let removal = if successors.is_empty() {
+            Some((is_retry && is_dropped).then_some(RemovalReason::DroppedByRoutes)?)
+        } else {
+            let leaves = is_certain
+                || is_retry
+                || self.is_removed(record)
+                || (route.may_stand_for_others() && !is_matched);
+            leaves.then_some(RemovalReason::HandedOver)
+        };
+        Some(Handover {
+            successors,
+            routed,
+            removal,
+        })
+    }
+}

@@ -1,0 +1,353 @@
+//! Finds the due keys of each destination that has a backlog, and limits how many of them are in progress.
+//!
+//! The destinations share the limits equally, and each may always work on one key. A destination that never answers
+//! therefore cannot keep another from draining.
+
+use std::collections::{HashMap, VecDeque};
+use std::sync::atomic::Ordering::{Relaxed, SeqCst};
+use std::sync::atomic::{AtomicBool, AtomicUsize};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use hookgate_delivery::broker::REST;
+use hookgate_delivery::clock::wall_ms;
+use hookgate_delivery::destination::Deliver;
+use hookgate_delivery::destination::pace::Pace;
+use hookgate_delivery::parking::backlog::record::{BacklogId, BacklogState};
+use hookgate_delivery::parking::{Parking, ParkingError};
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::{BacklogRuntime, BacklogWorker};
+use crate::work::LOG_TARGET;
+use crate::work::rate::RateSchedule;
+
+/// The number of keys in progress for all destinations together, as a multiple of `max_in_flight`.
+const KEYS_PER_SLOT: usize = 4;
+
+/// The number of keys in progress for one destination, as a multiple of its `max_concurrent`. The additional keys keep
+/// the destination busy while others wait for the store.
+const KEYS_PER_CONNECTION: usize = 4;
+
+/// The number of due keys that one search returns.
+const PAGE: usize = 256;
+
+/// How long the result of a search is used.
+const PAGE_LIFETIME: Duration = Duration::from_secs(1);
+
+/// How long a worker that shares its store waits before it parks the backlog of a destination that it has never known.
+/// Another worker may have a newer configuration.
+const UNKNOWN_GRACE: Duration = Duration::from_mins(10);
+
+/// Who asked for a key's entries to be delivered.
+#[derive(Clone, Copy)]
+pub(crate) enum DrainReason<'a> {
+    /// The key is waiting and due.
+    Due(&'a DestinationDrain),
+    /// An operator is retrying the key. Keys with a shared rate limit use this schedule.
+    Retry(&'a RateSchedule),
+}
+
+impl DrainReason<'_> {
+    pub(super) fn state(self) -> BacklogState {
+        match self {
+            Self::Due(_) => BacklogState::Waiting,
+            Self::Retry(_) => BacklogState::Retry,
+        }
+    }
+}
+
+/// The work in progress on one destination's backlog.
+#[derive(Default)]
+pub(crate) struct DestinationDrain {
+    /// The keys in progress, each with its number of tasks.
+    running: Mutex<HashMap<String, usize>>,
+    /// Whether the due keys may have changed since the last search.
+    is_stale: AtomicBool,
+    /// Whether due keys are waiting for a place.
+    is_saturated: AtomicBool,
+    changed: Notify,
+    /// The memory reserved for entries, in bytes.
+    bytes: AtomicUsize,
+    bytes_freed: Notify,
+    /// Held while an entry is attempted that may crash the worker.
+    suspect: tokio::sync::Mutex<()>,
+}
+
+/// Marks a key as in progress until it is dropped.
+pub(super) struct RunningKey(Arc<DestinationDrain>, String);
+
+/// The resources of one key in progress.
+pub(super) struct Reservation<'a> {
+    drain: &'a DestinationDrain,
+    bytes: usize,
+    _suspect: Option<tokio::sync::MutexGuard<'a, ()>>,
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl BacklogRuntime {
+    /// Returns one destination's share of a limit.
+    fn share(&self, limit: usize) -> usize {
+        limit / lock(&self.drains).len().max(1)
+    }
+}
+
+impl DestinationDrain {
+    pub(super) fn is_saturated(&self) -> bool {
+        self.is_saturated.load(Relaxed)
+    }
+
+    /// Returns whether other due keys may be waiting for a place or for memory.
+    pub(super) fn is_crowded(&self, runtime: &BacklogRuntime) -> bool {
+        self.is_saturated()
+            || self.bytes.load(Relaxed) > runtime.share(runtime.limits.max_bytes) / 2
+    }
+
+    fn notify(&self) {
+        self.is_stale.store(true, SeqCst);
+        self.changed.notify_one();
+    }
+
+    fn start(self: &Arc<Self>, key: &str) -> RunningKey {
+        *lock(&self.running).entry(key.to_owned()).or_default() += 1;
+        RunningKey(Arc::clone(self), key.to_owned())
+    }
+
+    /// Waits until an entry of this size fits in the destination's share of the memory.
+    pub(super) async fn reserve(
+        &self,
+        runtime: &BacklogRuntime,
+        bytes: usize,
+        is_suspect: bool,
+    ) -> Reservation<'_> {
+        let suspect = match is_suspect {
+            true => Some(self.suspect.lock().await),
+            false => None,
+        };
+        loop {
+            let (freed, share) = (
+                self.bytes_freed.notified(),
+                runtime.share(runtime.limits.max_bytes),
+            );
+            let add = |used: usize| (used == 0 || used + bytes <= share).then_some(used + bytes);
+            if self.bytes.fetch_update(SeqCst, SeqCst, add).is_ok() {
+                return Reservation {
+                    drain: self,
+                    bytes,
+                    _suspect: suspect,
+                };
+            }
+            freed.await;
+        }
+    }
+}
+
+impl Drop for RunningKey {
+    fn drop(&mut self) {
+        let mut running = lock(&self.0.running);
+        match running.get_mut(&self.1) {
+            Some(tasks @ 2..) => *tasks -= 1,
+            _ => drop(running.remove(&self.1)),
+        }
+        self.0.notify();
+    }
+}
+
+impl Drop for Reservation<'_> {
+    fn drop(&mut self) {
+        self.drain.bytes.fetch_sub(self.bytes, SeqCst);
+        self.drain.bytes_freed.notify_waiters();
+    }
+}
+
+/// The result of a search for due keys.
+struct DueKeys {
+    keys: VecDeque<String>,
+    /// The time at which the next other key is due, if there is one.
+    next: Option<u64>,
+    at: Instant,
+}
+
+impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
+    /// Calls `use_drain` with a destination's drain, which is started if necessary.
+    fn with_drain<T>(&self, name: &str, use_drain: impl FnOnce(&Arc<DestinationDrain>) -> T) -> T {
+        let mut drains = lock(&self.runtime.drains);
+        if let Some(drain) = drains.get(name) {
+            return use_drain(drain);
+        }
+        let drain = drains.entry(name.to_owned()).or_default();
+        let (worker, name, started) = (self.clone(), name.to_owned(), Arc::clone(drain));
+        self.runtime.spawn(async move {
+            worker
+                .work
+                .stop
+                .run_until_cancelled(worker.schedule(&name, &started))
+                .await;
+        });
+        use_drain(drain)
+    }
+
+    /// Makes the worker search a destination's backlog for due keys.
+    pub(crate) fn wake(&self, name: &str) {
+        self.with_drain(name, |drain| drain.notify());
+    }
+
+    /// Marks a key as in progress.
+    pub(super) fn register(&self, id: &BacklogId) -> RunningKey {
+        self.with_drain(&id.destination, |drain| drain.start(&id.key))
+    }
+
+    /// Returns the maximum number of keys in progress for a destination.
+    fn max_keys(&self, name: &str) -> usize {
+        let (limits, routing) = (&self.runtime.limits, self.work.routing.load());
+        let pace = routing
+            .get(name)
+            .and_then(|active| active.destination.call.pace());
+        let own = pace
+            .map(Pace::max_concurrent)
+            .map_or(limits.max_in_flight, |max| {
+                max.saturating_mul(KEYS_PER_CONNECTION)
+            });
+        own.min(
+            self.runtime
+                .share(limits.max_in_flight.saturating_mul(KEYS_PER_SLOT)),
+        )
+        .max(1)
+    }
+
+    /// Starts a task for each due key of a destination. Ends when the destination has no waiting keys.
+    async fn schedule(&self, name: &str, drain: &Arc<DestinationDrain>) {
+        let started = Instant::now();
+        while self.runtime.backlog.store.is_shared()
+            && !self.work.routing.load().knows(name)
+            && started.elapsed() < UNKNOWN_GRACE
+        {
+            sleep(REST).await;
+        }
+        let mut due = DueKeys {
+            keys: VecDeque::new(),
+            next: None,
+            at: started,
+        };
+        loop {
+            while self.work.is_owner_held(name) {
+                sleep(REST).await;
+            }
+            let max_keys = self.max_keys(name);
+            while lock(&drain.running).len() < max_keys {
+                if due.at.elapsed() > PAGE_LIFETIME && !due.keys.is_empty() {
+                    due.keys.clear();
+                    drain.is_stale.store(true, SeqCst);
+                }
+                if let Some(key) = self.take_key(name, &mut due.keys) {
+                    self.spawn_key(
+                        BacklogId {
+                            key,
+                            destination: name.to_owned(),
+                        },
+                        drain,
+                    );
+                } else if drain.is_stale.swap(false, SeqCst) {
+                    due = self.search_until_answered(name, drain).await;
+                } else {
+                    break;
+                }
+            }
+            let is_full = lock(&drain.running).len() >= max_keys;
+            drain.is_saturated.store(is_full, Relaxed);
+            if lock(&drain.running).is_empty()
+                && let Some(active) = self.work.routing.load().get(name)
+            {
+                active.load.set_slow(false);
+            }
+            if !is_full && due.next.is_none() && self.end_if_idle(name, drain) {
+                return;
+            }
+            let wait = due
+                .next
+                .filter(|_| !is_full)
+                .map(|next| Duration::from_millis(next.saturating_sub(wall_ms())));
+            if timeout(wait.unwrap_or(Duration::MAX), drain.changed.notified())
+                .await
+                .is_err()
+            {
+                drain.is_stale.store(true, SeqCst);
+            }
+        }
+    }
+
+    /// Takes the next key. During a hold, a key that can probe for another tenant goes first.
+    fn take_key(&self, name: &str, keys: &mut VecDeque<String>) -> Option<String> {
+        let routing = self.work.routing.load();
+        let throttle = routing.get(name).map(|to| &to.destination.breaker.throttle);
+        let probe = throttle.filter(|it| it.is_held()).and_then(|throttle| {
+            // A key starts with its tenant, unless it was replaced by a digest.
+            keys.iter().position(|key| {
+                key.split_once('.')
+                    .is_some_and(|(tenant, _)| throttle.awaits_probe_of(tenant))
+            })
+        });
+        keys.remove(probe.unwrap_or(0))
+    }
+
+    fn spawn_key(&self, id: BacklogId, drain: &Arc<DestinationDrain>) {
+        let (worker, running) = (self.clone(), drain.start(&id.key));
+        self.runtime.spawn(async move {
+            Box::pin(worker.drain_key(id, DrainReason::Due(&running.0))).await;
+            drop(running);
+        });
+    }
+
+    fn end_if_idle(&self, name: &str, drain: &DestinationDrain) -> bool {
+        let mut drains = lock(&self.runtime.drains);
+        let is_idle = lock(&drain.running).is_empty() && !drain.is_stale.load(SeqCst);
+        if is_idle {
+            drains.remove(name);
+        }
+        is_idle
+    }
+
+    async fn search_until_answered(&self, name: &str, drain: &DestinationDrain) -> DueKeys {
+        loop {
+            match self.search(name, drain).await {
+                Ok(due) => return due,
+                Err(error) => {
+                    if let Some(line) = self.work.telemetry.parking_line("due") {
+                        tracing::error!(
+                            target: LOG_TARGET, %error, destination = name, left_out = line.left_out,
+                            "a backlog cannot be read"
+                        );
+                    }
+                    sleep(REST).await;
+                }
+            }
+        }
+    }
+
+    async fn search(&self, name: &str, drain: &DestinationDrain) -> Result<DueKeys, ParkingError> {
+        let (store, limit) = (
+            &self.runtime.backlog.store,
+            PAGE + lock(&drain.running).len(),
+        );
+        let mut found = store.due(name, limit).await?;
+        let (now, is_cut_off) = (wall_ms(), found.len() == limit);
+        let running = lock(&drain.running);
+        found.retain(|(_, key)| !running.contains_key(key));
+        let later = found.split_off(found.partition_point(|(due, _)| *due <= now));
+        if is_cut_off && later.is_empty() {
+            drain.is_stale.store(true, SeqCst);
+            // Otherwise all workers would compete for the same keys.
+            if store.is_shared() {
+                fastrand::shuffle(&mut found);
+            }
+        }
+        Ok(DueKeys {
+            keys: found.into_iter().map(|(_, key)| key).collect(),
+            next: later.first().map(|(due, _)| *due),
+            at: Instant::now(),
+        })
+    }
+}

@@ -1,0 +1,222 @@
+//! Stores the result of an entry's turn, and reports it.
+
+use hookgate_delivery::broker::REST;
+use hookgate_delivery::destination::Deliver;
+use hookgate_delivery::event::Event;
+use hookgate_delivery::failpoint;
+use hookgate_delivery::parking::backlog::key::{KeyBacklog, Release, RemovalReason};
+use hookgate_delivery::parking::backlog::record::{
+    BacklogId, BacklogState, KeyRecord, PlacedEntry,
+};
+use hookgate_delivery::parking::items::{forget_items, log_deletion};
+use hookgate_delivery::parking::{Parking, ParkingError};
+use hookgate_interfaces::history::StepKind;
+use hookgate_message::Received;
+use tokio::time::sleep;
+
+use super::BacklogWorker;
+use super::entry::held_progress_key;
+use crate::work::attempts::{AttemptResult, Undelivered};
+use crate::work::{LOG_TARGET, report_failed_again, report_parked};
+
+/// The result of an entry's turn.
+pub(super) enum EntryResult {
+    Removed(RemovalReason),
+    Kept(Release),
+    /// Entries may have to be handed over from or to the destination first.
+    Blocked,
+}
+
+impl From<AttemptResult> for EntryResult {
+    fn from(result: AttemptResult) -> Self {
+        match result {
+            Ok(()) => Self::Removed(RemovalReason::Delivered),
+            Err(Undelivered::Failed(failed)) => Self::Kept(Release::Parked(failed)),
+            Err(Undelivered::Deferred(delay, history)) => {
+                Self::Kept(Release::Later(delay, history))
+            }
+            Err(Undelivered::RoutesChanged) => Self::Blocked,
+            Err(Undelivered::Cancelled | Undelivered::Filtered) => Self::Kept(Release::Unchanged),
+        }
+    }
+}
+
+impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
+    pub(super) fn log_failure(&self, id: &BacklogId, error: &ParkingError) {
+        if let Some(line) = self.work.telemetry.parking_line("backlog") {
+            tracing::error!(
+                target: LOG_TARGET, %error, key = id.key, destination = id.destination, left_out = line.left_out,
+                "the parking store failed: this key's backlog waits until it recovers"
+            );
+        }
+    }
+
+    /// Logs a failure and waits. Returns the error if the worker stops.
+    async fn back_off(&self, id: &BacklogId, error: ParkingError) -> Result<(), ParkingError> {
+        self.log_failure(id, &error);
+        self.work
+            .stop
+            .run_until_cancelled(sleep(REST))
+            .await
+            .ok_or(error)
+    }
+
+    /// Stores an entry's result, retrying until the worker stops. Returns the next entry if the lease was kept for it.
+    pub(super) async fn settle(
+        &self,
+        key: &mut KeyBacklog,
+        entry: &PlacedEntry,
+        result: EntryResult,
+        continues_in: Option<BacklogState>,
+    ) -> Result<Option<PlacedEntry>, ParkingError> {
+        let release = match result {
+            EntryResult::Removed(reason) => {
+                match self.remove_entry(key, entry, reason, continues_in).await? {
+                    Some(next) => return Ok(Some(next)),
+                    None => Release::Unchanged,
+                }
+            }
+            EntryResult::Kept(release) => release,
+            EntryResult::Blocked => Release::Unchanged,
+        };
+        self.release_key(key, entry, release).await.map(|()| None)
+    }
+
+    pub(super) async fn release_key(
+        &self,
+        key: &mut KeyBacklog,
+        entry: &PlacedEntry,
+        mut release: Release,
+    ) -> Result<(), ParkingError> {
+        let Some(record) = key.record().filter(|_| key.is_leased()) else {
+            return Ok(());
+        };
+        let is_retry = !record.is_waiting();
+        if is_retry && let Release::Parked(failed) = &mut release {
+            let earlier = record
+                .failure_at(&entry.position)
+                .map(|history| &history.latest);
+            *failed = failed
+                .clone()
+                .after(earlier.or(entry.entry.failed.as_ref()));
+        }
+        match release {
+            Release::Unchanged => {}
+            _ if is_retry => failpoint::here(failpoint::BEFORE_FAIL_AGAIN),
+            _ => failpoint::here(failpoint::BEFORE_RELEASE),
+        }
+        while let Err(error) = key.release(&entry.position, &release).await {
+            self.back_off(key.id(), error).await?;
+        }
+        self.work.parking_succeeded();
+        let event = &entry.entry.event;
+        let telemetry = &self.work.telemetry;
+        let is_parked = key.state() == Some(BacklogState::Parked);
+        match &release {
+            Release::Parked(failed) if is_retry => report_failed_again(telemetry, event, failed),
+            Release::Parked(failed) if is_parked => {
+                report_parked(telemetry, event, failed);
+                telemetry.event("parked");
+            }
+            Release::Suspended(failed) if is_parked => {
+                telemetry.notifications.key_parked(event, failed);
+                telemetry
+                    .history
+                    .parked(event, &failed.destination, &failed.error);
+                tracing::warn!(
+                    target: LOG_TARGET, key = event.group(), destination = failed.destination,
+                    events = key.record().map(|record| record.events), reason = failed.error,
+                    "a change of the routes leaves events waiting"
+                );
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Records why a destination is no longer owed an event.
+    fn record_removal(&self, event: &Event, destination: &str, reason: RemovalReason) {
+        let telemetry = &self.work.telemetry;
+        let history = &telemetry.history;
+        match reason {
+            // The attempt and the command have their own steps. A deleted tenant has no history.
+            RemovalReason::Delivered
+            | RemovalReason::DroppedByOperator
+            | RemovalReason::TenantDeleted => {}
+            RemovalReason::Filtered => {
+                if let Ok(received) = Received::read_unresolved(&event.message) {
+                    telemetry.filtered(&received, &[destination]);
+                }
+            }
+            RemovalReason::Unmatched => history.unmatched(event, destination),
+            RemovalReason::HandedOver => history.rerouted(event, destination),
+            RemovalReason::Routed => history.step(
+                event,
+                StepKind::Rerouted,
+                destination,
+                "the tenant is active again",
+            ),
+            RemovalReason::DroppedByRoutes => history.dropped_at(event, destination),
+        }
+    }
+
+    /// Removes an entry and its data, retrying until the worker stops. A worker removes entries nowhere else. See
+    /// [`KeyBacklog::remove`] for the lease and the result.
+    pub(super) async fn remove_entry(
+        &self,
+        key: &mut KeyBacklog,
+        entry: &PlacedEntry,
+        reason: RemovalReason,
+        continues_in: Option<BacklogState>,
+    ) -> Result<Option<PlacedEntry>, ParkingError> {
+        let work = &self.work;
+        let event = &entry.entry.event;
+        let is_delivered = reason == RemovalReason::Delivered;
+        let is_retry = key.record().is_some_and(|record| !record.is_waiting());
+        let is_held = key.record().is_some_and(KeyRecord::is_held);
+        let has_failed =
+            (key.record()).is_some_and(|record| record.failure_at(&entry.position).is_some());
+        // A worker that has lost the lease must not delete the progress of the entry's new owner.
+        let may_be_partial = (has_failed || !is_delivered) && key.is_leased();
+        let by_state = |waiting, retry| if is_retry { retry } else { waiting };
+
+        self.record_removal(event, &key.id().destination, reason);
+        work.telemetry.history.flush_event(event).await;
+        failpoint::here(by_state(failpoint::AFTER_DRAIN, failpoint::AFTER_RETRY));
+        let next = loop {
+            match key.remove(entry, reason, continues_in).await {
+                Ok(next) => break next,
+                Err(error) => self.back_off(key.id(), error).await?,
+            }
+        };
+        work.parking_succeeded();
+
+        let name = &*key.id().destination;
+        work.delete_kept(event, Some((name, &entry.position))).await;
+        work.finish_items(event, name).await;
+        if may_be_partial && is_held {
+            log_deletion(
+                self.runtime
+                    .backlog
+                    .progress(&held_progress_key(event), &[])
+                    .await,
+            );
+        } else if may_be_partial {
+            Box::pin(forget_items(&*work.parking, name, event.known_by())).await;
+        }
+        match reason {
+            RemovalReason::Delivered => {
+                failpoint::here(by_state(failpoint::AFTER_REMOVE, failpoint::AFTER_FINISH));
+                work.telemetry.event(by_state("drained", "retried"));
+            }
+            RemovalReason::Filtered | RemovalReason::Unmatched => work.telemetry.event("filtered"),
+            RemovalReason::DroppedByRoutes | RemovalReason::TenantDeleted => {
+                work.telemetry.event("dropped");
+            }
+            RemovalReason::HandedOver
+            | RemovalReason::Routed
+            | RemovalReason::DroppedByOperator => {}
+        }
+        Ok(next)
+    }
+}

@@ -1,0 +1,270 @@
+//! Decides what happens to the first entry of a key, and attempts it if its tenant and the routes allow that.
+
+use std::time::Duration;
+
+use hookgate_delivery::broker::REST;
+use hookgate_delivery::destination::Deliver;
+use hookgate_delivery::parking::backlog::key::{Release, RemovalReason};
+use hookgate_delivery::parking::backlog::record::{KeyRecord, PlacedEntry};
+use hookgate_delivery::parking::damaged::DAMAGED;
+use hookgate_delivery::parking::unrouted::{NO_ROUTE, unrouted_message};
+use hookgate_delivery::parking::{FailureRecord, Parking, ParkingError};
+use hookgate_message::{Message, Received};
+
+use super::BacklogWorker;
+use super::clearance::Clearance;
+use super::lease::EntryLease;
+use super::route_rules::{Handover, RouteRules};
+use super::scheduler::DrainReason;
+use super::settle::EntryResult;
+use crate::reshape::input::InputCache;
+use crate::routing::changes::without;
+use crate::routing::tenant::TenantMode;
+use crate::work::WorkLease as _;
+use crate::work::attempts::{Origin, Selection, Undelivered, removal_message};
+use crate::work::delivery::{unattempted, unattempted_at};
+use crate::work::rate::RateSchedule;
+
+/// How long an entry waits before its tenant is checked again.
+const TENANT_DELAY: Duration = Duration::from_secs(10);
+
+/// The error of an undecided entry that can be neither removed nor moved safely.
+const FILTERS_CHANGED: &str = "the filters of several destinations changed while this event was waiting, and now send it elsewhere: \
+    `parked retry` moves it there, possibly after later events or for a second time, and `parked skip` drops it";
+
+const UNCHANGED: EntryResult = EntryResult::Kept(Release::Unchanged);
+
+pub(super) struct EntryTurn<'a, D, P> {
+    pub worker: &'a BacklogWorker<D, P>,
+    pub record: &'a KeyRecord,
+    pub entry: &'a PlacedEntry,
+    pub lease: &'a EntryLease<'a>,
+    pub clearance: Option<&'a Clearance>,
+    pub reason: DrainReason<'a>,
+    /// The schedule of a retry whose rate is not shared.
+    pub own_rate: &'a RateSchedule,
+}
+
+impl<D: Deliver, P: Parking> EntryTurn<'_, D, P> {
+    pub async fn run(self) -> Result<EntryResult, ParkingError> {
+        let Self {
+            worker,
+            record,
+            entry,
+            lease,
+            ..
+        } = self;
+        let work = &worker.work;
+        let name = &*record.id.destination;
+        let event = &entry.entry.event;
+        if event.is_damaged() {
+            let result = if work.discards_damaged(&record.route.tenant) {
+                EntryResult::Removed(RemovalReason::TenantDeleted)
+            } else {
+                self.parked(unattempted(DAMAGED.into()))
+            };
+            return self.leased(result).await;
+        }
+        let message = event.whole();
+        if record.failure_at(&entry.position).is_none() {
+            work.telemetry.history.event(event);
+        }
+        let received = match (Received::read_unresolved(&message), &entry.entry.failed) {
+            (Err(error), _) => {
+                return self
+                    .leased(self.parked(unattempted(error.to_string())))
+                    .await;
+            }
+            (_, Some(failed)) if record.is_waiting() => {
+                return self.leased(self.parked(failed.clone())).await;
+            }
+            (Ok(received), _) => received,
+        };
+        // The tenant must not change between its check and the routing, so nothing is awaited there.
+        if record.is_held() && !lease.lasts().await {
+            return Ok(UNCHANGED);
+        }
+        match work.tenant_mode(event, Some(name)).await {
+            Some(TenantMode::Deliver) => {}
+            Some(TenantMode::Discard) => {
+                return self
+                    .leased(EntryResult::Removed(RemovalReason::TenantDeleted))
+                    .await;
+            }
+            Some(TenantMode::Hold) | None => {
+                return self
+                    .leased(EntryResult::Kept(Release::Later(TENANT_DELAY, None)))
+                    .await;
+            }
+        }
+        if record.is_held() {
+            return Box::pin(worker.route_held(record, &entry.entry, &received)).await;
+        }
+        self.attempt(&message, &received).await
+    }
+
+    async fn attempt(
+        &self,
+        message: &Message,
+        received: &Received<'_>,
+    ) -> Result<EntryResult, ParkingError> {
+        let Self {
+            record,
+            entry,
+            lease,
+            ..
+        } = *self;
+        let work = &self.worker.work;
+        let name = &*record.id.destination;
+        let routing = work.routing.load_full();
+        if let Some(result) = self.result_for_routes(&RouteRules::new(&routing, record)) {
+            return self.leased(result).await;
+        }
+        // Taking the lease before the destination's turn keeps the destination busy during the write. It is postponed if
+        // the wait may be long, or must not count as an interrupted attempt.
+        let is_eager = (routing.get(name))
+            .map(|active| &active.destination)
+            .is_some_and(|to| !to.breaker.blocks(received.tenant) && !to.has_low_rate())
+            && record.interrupted == 0
+            && record.lease.is_none();
+        let selection = Selection {
+            name,
+            message,
+            version: routing.version,
+            history: record.failure_at(&entry.position),
+            cache: &InputCache::default(),
+            has_passed: entry.entry.route.has_passed,
+        };
+        let filters = (!selection.has_passed).then(|| routing.filters_digest(received, name));
+        // Holding the old routing during a long wait would keep all of its destinations alive after a reload.
+        drop(routing);
+        let origin = match self.reason {
+            DrainReason::Due(_) if is_eager && !lease.lasts().await => return Ok(UNCHANGED),
+            DrainReason::Due(_) => Origin::Backlog,
+            DrainReason::Retry(shared) => {
+                let schedule = if record.rate.is_shared {
+                    shared
+                } else {
+                    self.own_rate
+                };
+                lease
+                    .over()
+                    .run_until_cancelled(schedule.turn(record.rate.per_second))
+                    .await;
+                Origin::Replay
+            }
+        };
+        match Box::pin(work.attempts(selection, received, origin, lease)).await {
+            // The event may have expired while it was waiting without the lease.
+            Err(Undelivered::Failed(failed)) => self.leased(self.parked(failed)).await,
+            Err(Undelivered::Filtered) => Box::pin(self.exclude(received, filters)).await,
+            result => Ok(result.into()),
+        }
+    }
+
+    /// Acquires the lease that storing `result` needs.
+    async fn leased(&self, result: EntryResult) -> Result<EntryResult, ParkingError> {
+        let is_possible = matches!(result, EntryResult::Blocked) || self.lease.is_acquired().await;
+        Ok(if is_possible { result } else { UNCHANGED })
+    }
+
+    fn parked(&self, failed: FailureRecord) -> EntryResult {
+        EntryResult::Kept(Release::Parked(FailureRecord {
+            destination: self.record.id.destination.clone(),
+            ..failed
+        }))
+    }
+
+    /// Returns `None` if the routes allow an attempt.
+    fn result_for_routes(&self, rules: &RouteRules<'_, D>) -> Option<EntryResult> {
+        let Self { record, entry, .. } = *self;
+        let name = &*record.id.destination;
+        if !record.is_waiting()
+            && (rules.handover(record, entry)).is_some_and(|handover| handover.removal.is_some())
+        {
+            return Some(EntryResult::Blocked);
+        }
+        if rules.is_removed(record) {
+            let history = record
+                .failure_at(&entry.position)
+                .filter(|_| record.is_waiting());
+            let mut failed = history.map_or_else(
+                || unattempted(String::new()),
+                |history| history.latest.clone(),
+            );
+            failed.error = removal_message(name, &failed.error);
+            return Some(self.parked(failed));
+        }
+        if !self
+            .clearance
+            .is_some_and(|clearance| clearance.holds_for(rules))
+        {
+            return Some(EntryResult::Blocked);
+        }
+        let route = &entry.entry.route;
+        let is_foreign =
+            (&route.tenant, &route.source) != (&record.route.tenant, &record.route.source);
+        // The record's routes say nothing about such an entry, which may never have been meant for this destination.
+        if (is_foreign || route.may_stand_for_others())
+            && rules.routes.names(name)
+            && !rules.is_matched(route, name)
+        {
+            return Some(self.parked(unattempted(NO_ROUTE.into())));
+        }
+        (!rules.routes.names(name)).then(|| {
+            let error = unrouted_message(name)
+                + ": they continue when a route returns; `parked retry` sends them to the destinations that were added \
+                   since, and `parked drop` removes them";
+            EntryResult::Kept(Release::Suspended(unattempted_at(name, error)))
+        })
+    }
+
+    /// Returns the result for an undecided entry that its destination's filters, with the digest `filters`, have excluded.
+    async fn exclude(
+        &self,
+        received: &Received<'_>,
+        filters: Option<u64>,
+    ) -> Result<EntryResult, ParkingError> {
+        const FILTERED: EntryResult = EntryResult::Removed(RemovalReason::Filtered);
+        let Self {
+            worker,
+            record,
+            entry,
+            ..
+        } = *self;
+        let name = &*record.id.destination;
+        let route = &entry.entry.route;
+        let routing = worker.work.routing.load_full();
+        // The verdict may be that of filters which have been replaced since.
+        if !self.lease.lasts().await || filters != Some(routing.filters_digest(received, name)) {
+            return Ok(UNCHANGED);
+        }
+        if route.pending_filters.is_none() || routing.is_consistent(route, received, name) {
+            return Ok(FILTERED);
+        }
+        let cache = InputCache::default();
+        let routed = routing.filter(received, (!entry.entry.event.is_large()).then_some(&cache));
+        let routed = routed.unwrap_or_default();
+        let mut successors = without(&routed.selected, &record.served(route));
+        successors
+            .retain(|other| *other != name && !routing.is_unchanged_for(route, received, other));
+        let is_approved = (record.failure_at(&entry.position))
+            .is_some_and(|history| history.latest.error == FILTERS_CHANGED);
+        if !successors.is_empty() && !is_approved {
+            return Ok(self.parked(unattempted(FILTERS_CHANGED.into())));
+        }
+        let handover = Handover {
+            successors,
+            routed,
+            removal: None,
+        };
+        let is_copied = worker
+            .copy_entry(record, entry, &routing, &handover)
+            .await?;
+        Ok(if is_copied {
+            FILTERED
+        } else {
+            EntryResult::Kept(Release::Later(REST, None))
+        })
+    }
+}

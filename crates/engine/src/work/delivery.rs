@@ -1,0 +1,227 @@
+//! Routes one event, and delivers it to each of its destinations in turn. This is how a worker without a backlog delivers.
+
+use hookgate_delivery::destination::Deliver;
+use hookgate_delivery::event::Event;
+use hookgate_delivery::parking::backlog::record::EntryRoute;
+use hookgate_delivery::parking::unrouted::{NO_ROUTE, unrouted_error};
+use hookgate_delivery::parking::{FailureRecord, Parking, is_finished};
+use hookgate_delivery::{clock, failpoint};
+use hookgate_interfaces::history::StepKind;
+use hookgate_message::Received;
+use tokio::time::Instant;
+
+use super::attempts::{Origin, Selection, Undelivered};
+use super::{Processor, WorkError, WorkLease};
+use crate::reshape::input::InputCache;
+use crate::reshape::script::Script;
+use crate::routing::filter::decide;
+
+/// The combined result of delivering an event to its destinations. Both variants list the destinations that received
+/// it.
+pub(super) enum DeliveryResult {
+    Done {
+        at: Vec<String>,
+        /// Whether a progress record was written.
+        is_noted: bool,
+        /// Whether filters have excluded any destination.
+        is_filtered: bool,
+    },
+    Dead(FailureRecord, Vec<String>),
+}
+
+/// Returns the `outcome` label of an event that has reached all of its destinations, `at`.
+pub(super) fn done_label(at: &[String], is_filtered: bool) -> &'static str {
+    match (at, is_filtered) {
+        ([], true) => "filtered",
+        ([], false) => "dropped",
+        _ => "done",
+    }
+}
+
+/// Returns the failure of an event for which no destination was called.
+pub(super) fn unattempted(error: String) -> FailureRecord {
+    let now = clock::wall_ms();
+    FailureRecord {
+        error,
+        first_at: now,
+        last_at: now,
+        ..FailureRecord::default()
+    }
+}
+
+/// Like [`unattempted`], at one destination.
+pub(super) fn unattempted_at(destination: &str, error: String) -> FailureRecord {
+    FailureRecord {
+        destination: destination.to_owned(),
+        ..unattempted(error)
+    }
+}
+
+impl<D: Deliver, P: Parking> Processor<D, P> {
+    /// Delivers an event to each of its destinations that is not listed in `done`. Earlier routes have selected the
+    /// destinations `pending`.
+    pub(super) async fn deliver(
+        &self,
+        event: &Event,
+        mut done: Vec<String>,
+        mut pending: Vec<String>,
+        origin: Origin,
+        hold: &impl WorkLease,
+    ) -> Result<DeliveryResult, WorkError> {
+        if is_finished(&done) {
+            return Ok(DeliveryResult::Done {
+                at: done,
+                is_noted: false,
+                is_filtered: false,
+            });
+        }
+        let whole = event.whole();
+        let received = match Received::read_unresolved(&whole) {
+            Ok(received) => received,
+            Err(error) => return Ok(DeliveryResult::Dead(unattempted(error.to_string()), done)),
+        };
+        let mut is_noted = false;
+        let (cache, mut is_filtered) = (InputCache::default(), false);
+        let filters = self.filters_by_destination(&received);
+        'routing: loop {
+            let version = match self.route(event, &received, &done, &mut pending) {
+                Ok(version) => version,
+                Err(failed) => return Ok(DeliveryResult::Dead(failed, done)),
+            };
+            while let Some(name) = pending.pop() {
+                let selection = Selection {
+                    name: &name,
+                    message: &whole,
+                    version,
+                    history: None,
+                    cache: &cache,
+                    has_passed: false,
+                };
+                match self.attempts(selection, &received, origin, hold).await {
+                    Ok(()) => failpoint::here(failpoint::AFTER_EFFECT),
+                    // A destination that has already excluded the event may select it now.
+                    Err(Undelivered::Filtered) if self.routing.load().version != version => {
+                        continue 'routing;
+                    }
+                    Err(Undelivered::Filtered) => {
+                        self.telemetry.filtered(&received, &[&name]);
+                        is_filtered = true;
+                        continue;
+                    }
+                    Err(Undelivered::RoutesChanged) => {
+                        pending.push(name);
+                        // A deleted route has no filter that could exclude the event later.
+                        let small = (!event.is_large()).then_some(&cache);
+                        for (name, filters) in &filters {
+                            if decide(filters, &received, small, Instant::now()) == Some(false) {
+                                pending.retain(|other| other != name);
+                            }
+                        }
+                        continue 'routing;
+                    }
+                    Err(Undelivered::Cancelled | Undelivered::Deferred(..)) => {
+                        return Err(WorkError::Stopping);
+                    }
+                    Err(Undelivered::Failed(failed)) => {
+                        return Ok(DeliveryResult::Dead(failed, done));
+                    }
+                }
+                done.push(name.clone());
+                // Skip the progress record for the last destination, because the message is acknowledged next.
+                if let Some(next) = pending.last() {
+                    self.record_progress(event, &done, next, hold).await?;
+                    is_noted = true;
+                    self.finish_items(event, &name).await;
+                }
+            }
+            return Ok(DeliveryResult::Done {
+                at: done,
+                is_noted,
+                is_filtered,
+            });
+        }
+    }
+
+    /// Records that an event has reached the destinations `done`, and is now for `next`.
+    async fn record_progress(
+        &self,
+        event: &Event,
+        done: &[String],
+        next: &str,
+        hold: &impl WorkLease,
+    ) -> Result<(), WorkError> {
+        let history = &self.telemetry.history;
+        // Otherwise the event would count as delivered while that destination's circuit is open.
+        history.step(
+            event,
+            StepKind::Waiting,
+            next,
+            "for its turn at this destination",
+        );
+        history.flush().await;
+        let write = || self.parking.progress(event.known_by(), done);
+        self.insist(event.group(), hold, write).await?;
+        failpoint::here(failpoint::AFTER_PROGRESS);
+        Ok(())
+    }
+
+    /// Returns the current filters of each of an event's destinations, or nothing if its tenant has no filters.
+    fn filters_by_destination(&self, event: &Received<'_>) -> Vec<(String, Vec<Script>)> {
+        let routing = self.routing.load();
+        let names = routing
+            .has_filters(event.tenant)
+            .then(|| routing.route(event));
+        let names = names.flatten().unwrap_or_default().into_iter();
+        names
+            .map(|name| (name.to_owned(), routing.filters(event, name)))
+            .collect()
+    }
+
+    /// Sets `pending` to the destinations that must still receive the event, with the next one last. Returns the version
+    /// of the routing, or the reason for parking the event.
+    ///
+    /// A destination in `pending` stays there unless others have replaced it. If it has been removed, its attempt fails.
+    fn route(
+        &self,
+        event: &Event,
+        received: &Received<'_>,
+        done: &[String],
+        pending: &mut Vec<String>,
+    ) -> Result<u64, FailureRecord> {
+        let routing = self.routing.load();
+        let matched = match routing.route(received) {
+            None if pending.is_empty() => return Err(unattempted(NO_ROUTE.into())),
+            matched => matched.unwrap_or_default(),
+        };
+        let mut unrouted = Vec::new();
+        pending.retain(|name| !matched.contains(&name.as_str()));
+        for name in std::mem::take(pending) {
+            let exists = routing.get(&name).is_some();
+            let replacement = routing.replacement(&EntryRoute::of(received), &[], 0, &name);
+            if exists && replacement.is_certain && !replacement.successors.is_empty() {
+                self.telemetry.history.rerouted(event, &name);
+            } else if exists
+                && !routing
+                    .source_routes(received.tenant, received.source)
+                    .names(&name)
+            {
+                unrouted.push(name);
+            } else {
+                pending.push(name);
+            }
+        }
+        let names = matched.into_iter().rev();
+        pending.extend(
+            names
+                .filter(|name| !done.iter().any(|done| done == name))
+                .map(str::to_owned),
+        );
+        match unrouted.split_first() {
+            Some((name, rest)) => Err(unattempted_at(
+                name,
+                unrouted_error(name, &[rest, pending].concat()),
+            )),
+            None => Ok(routing.version),
+        }
+    }
+}

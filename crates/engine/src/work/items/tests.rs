@@ -1,0 +1,249 @@
+//! Tests how a batch is interrupted and resumed, and when its progress is deleted.
+
+mod skip;
+
+use std::sync::Arc;
+
+use hookgate_delivery::breaker::throttle::KeyDigest;
+use hookgate_delivery::destination::pace::Pace;
+use hookgate_delivery::parking::FailureRecord;
+use hookgate_delivery::parking::command::{Command, CommandKind};
+use hookgate_delivery::testing::sample;
+use hookgate_template::Input;
+use hookgate_template::program::{Item, Program, ProgramError};
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+use super::*;
+use crate::reshape::Reshaper;
+use crate::reshape::script::Script;
+use crate::routing::Declaration;
+use crate::work::attempts::{Origin, Selection};
+use crate::work::testing::{TestProcessor, paced_routing, processor, routing};
+use crate::work::{WorkOutcome, park};
+
+struct ThreeItems;
+
+impl Program for ThreeItems {
+    fn run(&self, _: &Input) -> Result<Vec<Item>, ProgramError> {
+        Ok(vec![Item::default(), Item::default(), Item::default()])
+    }
+
+    fn run_briefly(&self, input: &Input) -> Option<Vec<Item>> {
+        self.run(input).ok()
+    }
+}
+
+fn splitting() -> Declaration {
+    transforming(Arc::new(ThreeItems))
+}
+
+fn transforming(program: Arc<dyn Program>) -> Declaration {
+    let transform = Some(Script {
+        program,
+        ..Script::invalid_filter()
+    });
+    Declaration {
+        reshaper: Some(Box::new(Reshaper {
+            transform,
+            ..Reshaper::default()
+        })),
+        ..Declaration::default()
+    }
+}
+
+/// A lease that lasts while a function returns true.
+struct CheckedLease<F>(CancellationToken, F);
+
+impl<F: Fn() -> bool + Sync> WorkLease for CheckedLease<F> {
+    fn over(&self) -> &CancellationToken {
+        &self.0
+    }
+
+    async fn lasts(&self) -> bool {
+        (self.1)()
+    }
+}
+
+fn event() -> Event {
+    sample("a", "e", 1)
+}
+
+/// Makes one attempt, and returns the ids that it has sent. `lasts` is called as each item starts, with the number sent so far.
+async fn attempt(work: &TestProcessor, lasts: impl Fn(usize) -> bool + Sync) -> Vec<String> {
+    let (sent, result) = send(work, lasts).await;
+    assert_eq!(result.is_some(), sent.iter().any(|id| id == "e_2"));
+    sent
+}
+
+/// Like [`attempt`], and also returns the result.
+async fn send(
+    work: &TestProcessor,
+    lasts: impl Fn(usize) -> bool + Sync,
+) -> (Vec<String>, Option<Result<(), FailedAttempt>>) {
+    let (message, current) = (event().whole(), work.routing.load_full());
+    let (received, active) = (
+        Received::read(&message).unwrap(),
+        current.get("app").unwrap(),
+    );
+    let reshaper = active.declaration.reshaper.as_ref().unwrap();
+    let items = reshaper.transformed(&received, None).await.unwrap();
+    let (cache, mut response) = (InputCache::default(), ResponseCapture::default());
+    let throttle = &active.destination.breaker.throttle;
+    let permit = throttle.admit(KeyDigest::new("acme", "a"), false).await;
+    let batch = ItemBatch {
+        name: "app",
+        active: active.as_ref(),
+        items: &items,
+        cache: &cache,
+        permit: &permit,
+        replay: None,
+    };
+    let seen = &active.destination.call.0;
+    let lease = CheckedLease(CancellationToken::new(), || {
+        lasts(seen.lock().unwrap().len())
+    });
+    let result = Box::pin(work.send_items(batch, &received, &lease, &mut response)).await;
+    let sent = std::mem::take(&mut *seen.lock().unwrap());
+    (sent, result)
+}
+
+async fn has_progress(work: &TestProcessor) -> bool {
+    let key = progress_key(None, "app", event().known_by());
+    !work.parking.done(&key).await.unwrap().is_empty()
+}
+
+#[tokio::test]
+async fn a_pause_a_reload_or_a_lost_lease_interrupts_a_batch_after_the_current_item() {
+    for cause in ["pause", "reload", "lease"] {
+        let (work, _directory) = processor(splitting());
+        let before = work.routing.load_full();
+        let breaker = &before.get("app").unwrap().destination.breaker;
+        let interrupt = |sent: usize| {
+            match cause {
+                "pause" => breaker.pause(),
+                "reload" => work.routing.store(routing(splitting())),
+                _ => return sent == 0,
+            }
+            true
+        };
+        assert_eq!(attempt(&work, interrupt).await, ["e_0"], "{cause}");
+        breaker.resume();
+        assert_eq!(attempt(&work, |_| true).await, ["e_1", "e_2"], "{cause}");
+    }
+}
+
+#[tokio::test]
+async fn the_progress_of_a_batch_lasts_until_its_message_is_deleted() {
+    let (work, _directory) = processor(splitting());
+    assert_eq!(attempt(&work, |_| true).await, ["e_0", "e_1", "e_2"]);
+    assert_eq!(attempt(&work, |_| true).await, ["e_2"]);
+    let outcome = WorkOutcome::Done {
+        at: vec!["app".into()],
+        is_noted: false,
+    };
+    work.note(&event(), outcome, true).await;
+    assert!(!has_progress(&work).await);
+}
+
+#[tokio::test]
+async fn removing_a_half_sent_batch_deletes_its_progress() {
+    for what in [CommandKind::Skip, CommandKind::Drop] {
+        let (work, _directory) = processor(splitting());
+        attempt(&work, |sent| sent == 0).await;
+        let failed = FailureRecord {
+            destination: "app".into(),
+            error: "rejected".into(),
+            ..FailureRecord::default()
+        };
+        park(
+            &*work.parking,
+            &work.telemetry,
+            &event(),
+            failed,
+            Vec::new(),
+        )
+        .await
+        .unwrap();
+        assert!(has_progress(&work).await);
+        let command = Command {
+            what,
+            ..Command::default()
+        };
+        Box::pin(command.run(&*work.parking, 1)).await.unwrap();
+        assert!(!has_progress(&work).await, "{what:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_hold_interrupts_a_batch_and_the_first_item_of_a_probe_ends_the_hold() {
+    let (work, _directory) = processor(splitting());
+    let routing = work.routing.load_full();
+    let throttle = &routing.get("app").unwrap().destination.breaker.throttle;
+    let other = throttle.admit(KeyDigest::new("acme", "b"), false).await;
+    let limit = |sent: usize| {
+        if sent == 1 {
+            other.record::<()>(&Err(FailedAttempt::rate_limited(std::time::Duration::MAX)));
+        }
+        true
+    };
+    assert_eq!(attempt(&work, limit).await, ["e_0"]);
+    let sent = attempt(&work, |sent| throttle.is_held() == (sent == 0)).await;
+    assert_eq!(sent, ["e_1", "e_2"]);
+}
+
+/// A transform with this number of items.
+struct ItemCount(usize);
+
+impl Program for ItemCount {
+    fn run(&self, _: &Input) -> Result<Vec<Item>, ProgramError> {
+        Ok((0..self.0).map(|_| Item::default()).collect())
+    }
+
+    fn run_briefly(&self, input: &Input) -> Option<Vec<Item>> {
+        self.run(input).ok()
+    }
+}
+
+fn one_per_second(items: usize) -> Arc<crate::routing::Routing<crate::work::testing::Recorder>> {
+    paced_routing(
+        transforming(Arc::new(ItemCount(items))),
+        Some(Pace::new(32, 1)),
+    )
+}
+
+#[tokio::test(start_paused = true)]
+async fn events_that_become_ready_together_after_their_turns_keep_to_the_rate() {
+    let (work, _directory) = processor(Declaration::default());
+    work.routing.store(one_per_second(1));
+    let began = Instant::now();
+    for second in 0..3 {
+        assert_eq!(send(&work, |_| true).await.0, ["e"]);
+        assert_eq!(began.elapsed().as_secs(), second);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_events_with_items_use_up_the_rate() {
+    for (items, seconds) in [(0, 0), (1, 4)] {
+        let (work, _directory) = processor(Declaration::default());
+        work.routing.store(one_per_second(items));
+        let message = event().whole();
+        let received = Received::read(&message).unwrap();
+        let lease = CheckedLease(CancellationToken::new(), || true);
+        let began = Instant::now();
+        for _ in 0..5 {
+            let selection = Selection {
+                name: "app",
+                message: &message,
+                cache: &InputCache::default(),
+                has_passed: true,
+                version: work.routing.load().version,
+                history: None,
+            };
+            let attempts = work.attempts(selection, &received, Origin::Backlog, &lease);
+            assert!(Box::pin(attempts).await.is_ok());
+        }
+        assert_eq!(began.elapsed().as_secs(), seconds);
+    }
+}

@@ -1,0 +1,231 @@
+//! Tests `parked skip` on events that a transform has split.
+
+use hookgate_delivery::parking::KeyState;
+use hookgate_delivery::parking::backlog::Backlog;
+use hookgate_delivery::parking::backlog::key::{AddReason, NewEntry};
+use hookgate_delivery::parking::backlog::parked::ParkedScope;
+use hookgate_delivery::parking::backlog::record::{BacklogEntry, BacklogId, EntryRoute};
+use hookgate_delivery::parking::backlog::route_check::RouteCheck;
+use hookgate_delivery::parking::command::{DetailedReport, RelatedStores, SkipUnit};
+
+use super::*;
+
+const BAD: &str = "reject: 422";
+
+struct Bodies(Vec<&'static str>);
+
+impl Program for Bodies {
+    fn run(&self, _: &Input) -> Result<Vec<Item>, ProgramError> {
+        let items = self.0.iter().map(|body| Item {
+            body: body.as_bytes().to_vec(),
+            ..Item::default()
+        });
+        Ok(items.collect())
+    }
+
+    fn run_briefly(&self, input: &Input) -> Option<Vec<Item>> {
+        self.run(input).ok()
+    }
+}
+
+fn batch(bodies: &[&'static str]) -> Declaration {
+    transforming(Arc::new(Bodies(bodies.to_vec())))
+}
+
+fn failure(destination: &str, error: &str) -> FailureRecord {
+    FailureRecord {
+        destination: destination.into(),
+        error: error.into(),
+        ..FailureRecord::default()
+    }
+}
+
+async fn park_for_all(work: &TestProcessor, error: &str) {
+    let failed = failure("app", error);
+    if let Some(mut parked) = work.parking.events("a", None, 1).await.unwrap().pop() {
+        parked.failed = Some(failed);
+        work.parking.fail_again(&parked).await.unwrap();
+    } else {
+        park(
+            &*work.parking,
+            &work.telemetry,
+            &event(),
+            failed,
+            Vec::new(),
+        )
+        .await
+        .unwrap();
+    }
+}
+
+async fn park_at(work: &TestProcessor, destination: &str, failed: FailureRecord) {
+    let mut new = NewEntry {
+        position: event().sequence,
+        entry: BacklogEntry {
+            event: event(),
+            added_at: 1,
+            route: EntryRoute::default(),
+            moved_from: None,
+            failed: None,
+        },
+        is_guarded: false,
+        check: RouteCheck::default(),
+        reason: AddReason::Failed(failed),
+    };
+    let backlog = Backlog::new(work.parking.backlog().unwrap().0);
+    let mut key = backlog.key(BacklogId::new("a", destination), None);
+    key.add(&mut new, None).await.unwrap();
+}
+
+/// Makes one attempt, and parks the event if it fails. Returns the ids that were accepted.
+async fn deliver(work: &TestProcessor) -> Vec<String> {
+    let (sent, result) = send(work, |_| true).await;
+    if let Err(failed) = result.unwrap() {
+        Box::pin(park_for_all(work, &failed.failure.to_string())).await;
+    }
+    sent
+}
+
+async fn run(work: &TestProcessor, unit: SkipUnit, dry_run: bool) -> DetailedReport {
+    let command = Command {
+        what: CommandKind::Skip,
+        dry_run,
+        ..Command::default()
+    };
+    let related = RelatedStores::default();
+    let page = command.page_in(&*work.parking, ParkedScope::Everything, unit, &related, 1);
+    Box::pin(page).await.unwrap()
+}
+
+async fn skip_item(work: &TestProcessor) -> DetailedReport {
+    run(work, SkipUnit::Item, false).await
+}
+
+async fn state(work: &TestProcessor) -> Option<KeyState> {
+    work.parking.key("a").await.unwrap().map(|key| key.state)
+}
+
+/// Returns the removals in the audit log, oldest first.
+async fn audited(work: &TestProcessor) -> Vec<String> {
+    let records = work.parking.audit(100).await.unwrap().into_iter();
+    records.rev().flat_map(|record| record.removed).collect()
+}
+
+#[tokio::test]
+async fn only_the_rejected_items_are_left_out() {
+    for (bodies, expected) in [
+        ([BAD, "b", "c"], "e_1 e_2"),
+        (["a", BAD, "c"], "e_0 e_2"),
+        (["a", "b", BAD], "e_0 e_1"),
+        ([BAD, "b", BAD], "e_1"),
+        ([BAD, BAD, BAD], ""),
+    ] {
+        let (work, _directory) = processor(batch(&bodies));
+        let mut sent = deliver(&work).await;
+        let mut removed = Vec::new();
+        for number in (1..=bodies.len()).filter(|number| bodies[number - 1] == BAD) {
+            let position = ItemPosition { number, count: 3 };
+            assert_eq!(skip_item(&work).await.skipped[0].item, Some(position));
+            removed.push(format!("e (item {number} of 3 at app)"));
+            sent.extend(deliver(&work).await);
+        }
+        assert_eq!(sent.join(" "), expected);
+        assert_eq!(state(&work).await, Some(KeyState::Retry));
+        assert_eq!(audited(&work).await, removed);
+
+        work.finish_items(&event(), "app").await;
+        let key = skipped_key("app", event().known_by());
+        assert!(work.parking.done(&key).await.unwrap().is_empty());
+        assert!(!has_progress(&work).await);
+    }
+}
+
+#[tokio::test]
+async fn a_dry_run_and_a_second_skip_change_nothing() {
+    let (work, _directory) = processor(batch(&["a", BAD, "c", "d"]));
+    deliver(&work).await;
+    assert_eq!(run(&work, SkipUnit::Item, true).await.skipped.len(), 1);
+    assert!(deliver(&work).await.is_empty());
+
+    assert!(skip_item(&work).await.report.changed);
+    assert_eq!(skip_item(&work).await.report.spared.len(), 1);
+    assert_eq!(send(&work, |sent| sent == 0).await.0, ["e_2"]);
+    assert_eq!(skip_item(&work).await.report.spared.len(), 1);
+    assert_eq!(deliver(&work).await, ["e_3"]);
+    assert_eq!(audited(&work).await.len(), 1);
+}
+
+#[tokio::test]
+async fn another_item_in_the_same_position_is_delivered() {
+    let (work, _directory) = processor(batch(&[BAD, "b"]));
+    deliver(&work).await;
+    work.routing.store(routing(batch(&["a", "b"])));
+    skip_item(&work).await;
+    assert_eq!(deliver(&work).await, ["e_0", "e_1"]);
+}
+
+#[tokio::test]
+async fn an_item_that_an_earlier_release_parked_is_skipped() {
+    for (finished, error, expected) in [
+        (0, "item 1 of 3: 422", "e_1 e_2"),
+        (1, "item 2 of 3: 422", "e_2"),
+        (
+            1,
+            "still failing after 1h (`retry.max_age`): item 2 of 3: 500",
+            "e_2",
+        ),
+        // The progress record has expired.
+        (0, "item 2 of 3: 422", "e_0 e_2"),
+        // The transform has changed.
+        (0, "item 1 of 4: 422", "e_0 e_1 e_2"),
+    ] {
+        let (work, _directory) = processor(splitting());
+        attempt(&work, |sent| sent < finished).await;
+        park_for_all(&work, error).await;
+        skip_item(&work).await;
+        assert_eq!(deliver(&work).await.join(" "), expected, "{error}");
+        assert_eq!(state(&work).await, Some(KeyState::Retry));
+    }
+}
+
+#[tokio::test]
+async fn a_destination_cannot_imitate_the_failure_of_an_item() {
+    let imitation = "reject: item 2 of 2: invalid";
+    let (work, _directory) = processor(batch(&[imitation]));
+    deliver(&work).await;
+    assert!(skip_item(&work).await.skipped.is_empty());
+    assert_eq!(state(&work).await, None);
+
+    let (work, _other_directory) = processor(batch(&[imitation, "b"]));
+    deliver(&work).await;
+    skip_item(&work).await;
+    assert_eq!(deliver(&work).await, ["e_1"]);
+}
+
+#[tokio::test]
+async fn each_destination_loses_only_the_part_that_failed_there() {
+    let (work, _directory) = processor(splitting());
+    park_at(&work, "app", failure("app", "item 1 of 3: 422")).await;
+    park_at(&work, "archive", failure("archive", "422: item 1 of 3: no")).await;
+    park_at(&work, "copy", failure("app", "item 1 of 3: 422")).await;
+    park_at(&work, "lines", failure("lines", "item 2 of 3: 422")).await;
+    assert_eq!(skip_item(&work).await.skipped.len(), 3);
+    assert_eq!(
+        audited(&work).await,
+        ["e (item 1 of 3 at app)", "e (item 2 of 3 at lines)", "e"]
+    );
+    let store = work.parking.backlog().unwrap().0;
+    let records = store.records("a").await.unwrap().into_iter();
+    let left: Vec<_> = records.map(|record| record.id.destination).collect();
+    assert_eq!(left, ["app", "copy", "lines"]);
+    assert_eq!(deliver(&work).await, ["e_1", "e_2"]);
+}
+
+#[tokio::test]
+async fn the_whole_event_is_removed_on_request() {
+    let (work, _directory) = processor(batch(&["a", BAD, "c"]));
+    deliver(&work).await;
+    run(&work, SkipUnit::Event, false).await;
+    assert_eq!(state(&work).await, None);
+    assert!(!has_progress(&work).await);
+}

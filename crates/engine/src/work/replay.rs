@@ -1,0 +1,193 @@
+//! Retries an event that is parked for all destinations.
+//!
+//! With a backlog, the event is routed and added to the backlog of each of its destinations, where the retry continues.
+//! A new failure then parks the key only for the destination that failed.
+
+use std::sync::Arc;
+
+use hookgate_delivery::destination::Deliver;
+use hookgate_delivery::event::Event;
+use hookgate_delivery::failpoint;
+use hookgate_delivery::parking::backlog::key::AddReason;
+use hookgate_delivery::parking::backlog::record::{KeyRecord, RetryRate};
+use hookgate_delivery::parking::damaged::DAMAGED;
+use hookgate_delivery::parking::{FailureRecord, ParkedEvent, Parking, is_finished};
+use hookgate_interfaces::payloads::PayloadError;
+
+use super::attempts::Origin;
+use super::backlog::dispatch::DispatchMode;
+use super::delivery::{DeliveryResult, unattempted};
+use super::tenants::{has_been_held, source_of};
+use super::{Processor, WorkError, WorkLease, report_failed_again};
+use crate::routing::changes::without;
+use crate::routing::tenant::TenantMode;
+
+impl<D: Deliver, P: Parking> Processor<D, P> {
+    /// Retries a parked event. Returns whether to continue with the key's next event.
+    pub(crate) async fn again<H: WorkLease + Send + 'static>(
+        self: &Arc<Self>,
+        parked: ParkedEvent,
+        rate: RetryRate,
+        hold: &Arc<H>,
+    ) -> Result<bool, WorkError> {
+        if parked.event.is_damaged() {
+            return Box::pin(self.retry_damaged(parked, &**hold)).await;
+        }
+        // An earlier retry that crashed may have reached more destinations than the parked record lists.
+        let (event, mut lookup) = (&parked.event, self.look_up(&parked.event).await?);
+        self.telemetry.history.event(event);
+        lookup.done.extend(parked.done.iter().cloned());
+        lookup.done.sort_unstable();
+        lookup.done.dedup();
+        if self.cannot_copy(event) {
+            let failed = unattempted(PayloadError::NotConfigured.to_string());
+            return self.fail_again(parked, failed, lookup.done, &**hold).await;
+        }
+        let was_routed = parked
+            .failed
+            .as_ref()
+            .is_some_and(FailureRecord::was_routed);
+        if was_routed && !has_been_held(event, &lookup.done) && !is_finished(&lookup.done) {
+            // A held event is routed again when it is released, which would leave out a destination without a route. The key
+            // therefore stays marked for retry instead.
+            match self.tenant_mode(event, None).await {
+                Some(TenantMode::Deliver) if !lookup.records.iter().any(KeyRecord::is_held) => {}
+                Some(TenantMode::Discard) => {
+                    return self.unpark(&parked, &[], false, &**hold).await;
+                }
+                Some(TenantMode::Deliver | TenantMode::Hold) | None => return Ok(false),
+            }
+        } else if let Some(at) = Box::pin(self.hold_or_discard(event, &lookup, hold)).await? {
+            return self.unpark(&parked, &at, false, &**hold).await;
+        }
+        if !was_routed && self.skips(event, &lookup.done) {
+            self.skip(event);
+            return self.unpark(&parked, &[], true, &**hold).await;
+        }
+        let owed = self.still_owed(&parked, &lookup.done, rate);
+        let is_enabled = self.is_backlog_enabled() && owed.is_empty();
+        if let Some(worker) = self.backlog_worker().filter(|_| !is_finished(&lookup.done)) {
+            let mode = if is_enabled {
+                DispatchMode::Add(AddReason::Retry(rate, parked.failed.clone()))
+            } else {
+                DispatchMode::ExistingOnly
+            };
+            match worker.dispatch(event, &lookup, &mode, hold).await? {
+                Ok(progress) if is_enabled => {
+                    return self
+                        .unpark(&parked, &progress.done, progress.is_filtered, &**hold)
+                        .await;
+                }
+                Ok(progress) => lookup.done = progress.done,
+                Err(_) if !owed.is_empty() => {}
+                Err(failed) => return self.fail_again(parked, failed, lookup.done, &**hold).await,
+            }
+        }
+        match self
+            .deliver(event, lookup.done, owed, Origin::Replay, &**hold)
+            .await?
+        {
+            DeliveryResult::Done {
+                at, is_filtered, ..
+            } => {
+                let continues = self.unpark(&parked, &at, is_filtered, &**hold).await?;
+                self.telemetry.event("retried");
+                Ok(continues)
+            }
+            DeliveryResult::Dead(failed, done) => {
+                self.fail_again(parked, failed, done, &**hold).await
+            }
+        }
+    }
+
+    async fn retry_damaged(
+        &self,
+        parked: ParkedEvent,
+        hold: &impl WorkLease,
+    ) -> Result<bool, WorkError> {
+        if self.discards_damaged(source_of(&parked.event).0) {
+            return self.unpark(&parked, &[], false, hold).await;
+        }
+        let done = parked.done.clone();
+        self.fail_again(parked, unattempted(DAMAGED.into()), done, hold)
+            .await
+    }
+
+    /// Removes an event that has reached the destinations `at`, or their backlogs. Returns whether its key has more events.
+    async fn unpark(
+        &self,
+        parked: &ParkedEvent,
+        at: &[String],
+        is_filtered: bool,
+        hold: &impl WorkLease,
+    ) -> Result<bool, WorkError> {
+        let (event, history) = (&parked.event, &self.telemetry.history);
+        let failed_at = parked.failed.as_ref().map(|failed| &failed.destination);
+        let owed = parked.owed_destinations();
+        if owed.is_empty()
+            && let Some(name) = failed_at.filter(|name| !name.is_empty() && !at.contains(name))
+        {
+            history.rerouted(event, name);
+        }
+        for name in without(&owed, at) {
+            if at
+                .iter()
+                .any(|new| !parked.done.contains(new) && !owed.contains(&new.as_str()))
+            {
+                history.rerouted(event, name);
+            } else {
+                history.dropped_at(event, name);
+            }
+        }
+        if at.is_empty() && !is_filtered {
+            history.dropped_by_routes(event);
+        } else if !at.is_empty() && at.len() == parked.done.len() {
+            history.unparked(event);
+        }
+        history.flush_event(event).await;
+        failpoint::here(failpoint::AFTER_RETRY);
+        let finish = || self.parking.finish(event.group(), &event.sequence);
+        let is_unparked = self.insist(event.group(), hold, finish).await?;
+        failpoint::here(failpoint::AFTER_FINISH);
+        self.delete_kept(event, None).await;
+        for name in at {
+            self.finish_items(event, name).await;
+        }
+        Ok(!is_unparked)
+    }
+
+    async fn fail_again(
+        &self,
+        parked: ParkedEvent,
+        mut failed: FailureRecord,
+        done: Vec<String>,
+        hold: &impl WorkLease,
+    ) -> Result<bool, WorkError> {
+        report_failed_again(&self.telemetry, &parked.event, &failed);
+        failed.keep_owed(&without(&parked.owed_destinations(), &done));
+        // The name shows that the event is owed, so that the next retry does not skip it.
+        if let Some(earlier) = parked
+            .failed
+            .as_ref()
+            .filter(|_| failed.destination.is_empty())
+        {
+            failed.destination.clone_from(&earlier.destination);
+        }
+        let failed = Some(failed.after(parked.failed.as_ref()));
+        let parked = ParkedEvent {
+            failed,
+            done,
+            ..parked
+        };
+        let event = &parked.event;
+        failpoint::here(failpoint::BEFORE_FAIL_AGAIN);
+        self.insist(event.group(), hold, || self.parking.fail_again(&parked))
+            .await?;
+        // If an earlier event arrived during this attempt, the retry must continue with it. The built-in stores ensure
+        // that atomically, but another implementation of `fail_again` may have stopped it.
+        let is_before = |first: &Event| first.sequence < event.sequence;
+        self.insist(event.group(), hold, || self.resume(event, is_before))
+            .await?;
+        Ok(false)
+    }
+}

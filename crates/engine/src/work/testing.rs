@@ -1,0 +1,74 @@
+//! A processor without a queue, for unit tests.
+
+use std::sync::Mutex;
+
+use hookgate_delivery::destination::Destination;
+use hookgate_delivery::destination::pace::Pace;
+use hookgate_delivery::outcome::Failure;
+use hookgate_message::Received;
+use hookgate_parking::file::FileParking;
+use tempfile::TempDir;
+
+use super::*;
+use crate::routing::Declaration;
+
+/// Records the ids of the events that it accepts. Rejects the body `reject: ERROR` with that error, and responds to the id
+/// `limited` with 429.
+#[derive(Default)]
+pub(crate) struct Recorder(pub Mutex<Vec<String>>, Option<Pace>);
+
+impl Deliver for Recorder {
+    async fn deliver(&self, event: &Received<'_>) -> Result<(), Failure> {
+        if let Some(error) = event.body.strip_prefix(b"reject: ") {
+            return Err(Failure::Permanent(String::from_utf8_lossy(error).into()));
+        }
+        self.0.lock().unwrap().push(event.id.to_owned());
+        Ok(())
+    }
+
+    fn pace(&self) -> Option<&Pace> {
+        self.1.as_ref()
+    }
+}
+
+pub(crate) type TestProcessor = Processor<Recorder, FileParking>;
+
+/// Returns a routing that sends all events to the destination `app`.
+pub(crate) fn routing(declaration: Declaration) -> Arc<Routing<Recorder>> {
+    paced_routing(declaration, None)
+}
+
+pub(crate) fn paced_routing(
+    declaration: Declaration,
+    pace: Option<Pace>,
+) -> Arc<Routing<Recorder>> {
+    let destination = Destination {
+        call: Recorder(Mutex::default(), pace),
+        breaker: Breaker::new(hookgate_delivery::breaker::Limits {
+            failures: 3,
+            rest: Duration::from_secs(5),
+        }),
+    };
+    Arc::new(Routing::new(
+        [("app".to_owned(), destination)].into(),
+        [("app".to_owned(), declaration)].into(),
+        RouteIndex::new(vec![Route::all_to("app")]),
+        Backoff::default(),
+    ))
+}
+
+/// Returns a processor with [`routing`], and the directory of its parking store.
+pub(crate) fn processor(declaration: Declaration) -> (Arc<TestProcessor>, TempDir) {
+    let directory = tempfile::tempdir().unwrap();
+    let work = Work {
+        destinations: Destinations::<Recorder>::new(),
+        routes: Vec::new(),
+        parking: Arc::new(FileParking::open(directory.path()).unwrap()),
+        backoff: Backoff::default(),
+        telemetry: Arc::default(),
+        stop: CancellationToken::new(),
+    };
+    let work = Processor::new(work, &Limits::default());
+    work.routing.store(routing(declaration));
+    (Arc::new(work), directory)
+}

@@ -1,0 +1,187 @@
+//! Opens the parking store that the settings select, and dispatches calls to it.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use hookgate_delivery::event::Event;
+use hookgate_delivery::parking::backlog::store::BacklogStore;
+use hookgate_delivery::parking::command::{Audit, Change};
+use hookgate_delivery::parking::{BacklogHandle, Key, ParkedEvent, Parking, ParkingError};
+use hookgate_net::proxy::Proxy;
+use hookgate_postgres::DatabaseSettings;
+
+use crate::dynamodb::{DynamoParking, TableSettings};
+use crate::file::{FileParking, marker};
+use crate::postgres::PostgresParking;
+
+/// The location of the parking store, which keeps events that failed permanently.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ParkingSettings {
+    /// A database file in this directory. Only one worker can use it.
+    File(PathBuf),
+    /// A DynamoDB table, which several workers can share.
+    Table(TableSettings),
+    /// A PostgreSQL database, which several workers can share.
+    Database(DatabaseSettings),
+}
+
+impl ParkingSettings {
+    /// Returns the store's directory, or `None` if the store is not a file.
+    #[doc(hidden)]
+    pub fn directory(&self) -> Option<&Path> {
+        match self {
+            Self::File(directory) => Some(directory),
+            Self::Table(_) | Self::Database(_) => None,
+        }
+    }
+}
+
+/// A parking store of any supported kind.
+pub enum AnyParking {
+    /// A local file.
+    File(FileParking),
+    /// A DynamoDB table.
+    Table(Box<DynamoParking>),
+    /// A PostgreSQL database.
+    Database(Box<PostgresParking>),
+}
+
+impl AnyParking {
+    /// Opens the store. No request is sent to a remote store yet.
+    pub async fn open(
+        settings: &ParkingSettings,
+        aws_proxy: Option<Proxy>,
+    ) -> Result<Self, ParkingError> {
+        Ok(match settings {
+            ParkingSettings::File(directory) => {
+                Self::File(marker::open_unless_lost(directory, FileParking::open)?)
+            }
+            ParkingSettings::Table(table) => Self::Table(
+                Box::pin(DynamoParking::through(table.clone(), aws_proxy))
+                    .await
+                    .into(),
+            ),
+            ParkingSettings::Database(database) => {
+                Self::Database(PostgresParking::new(database.clone()).into())
+            }
+        })
+    }
+
+    /// Like [`Self::open`], but never creates a file.
+    pub async fn open_for_command(
+        settings: &ParkingSettings,
+        aws_proxy: Option<Proxy>,
+        writes: bool,
+    ) -> Result<Self, ParkingError> {
+        match settings.directory() {
+            Some(directory) => FileParking::open_for_command(directory, writes).map(Self::File),
+            None => Self::open(settings, aws_proxy).await,
+        }
+    }
+
+    /// Opens the store only to `read` it. A worker that starts meanwhile waits for its file instead of failing.
+    pub async fn inspect<T>(
+        settings: &ParkingSettings,
+        aws_proxy: Option<Proxy>,
+        read: impl AsyncFnOnce(Self) -> T,
+    ) -> Result<T, ParkingError> {
+        let _lock = settings
+            .directory()
+            .map(marker::delay_workers)
+            .transpose()?;
+        let store = Self::open_for_command(settings, aws_proxy, false).await?;
+        Ok(read(store).await)
+    }
+
+    /// Returns the same store through the backlog's interface.
+    pub fn backlog_store(&self) -> Arc<dyn BacklogStore> {
+        match self {
+            Self::File(store) => Arc::new(store.clone()),
+            Self::Table(store) => Arc::new(DynamoParking::clone(store)),
+            Self::Database(store) => Arc::new(PostgresParking::clone(store)),
+        }
+    }
+}
+
+/// Calls a method of the store. The futures of remote stores are boxed, because they are large and would otherwise
+/// increase the size of every event's future.
+macro_rules! dispatch {
+    ($self:ident.$method:ident($($argument:expr),*)) => {
+        match $self {
+            AnyParking::File(store) => store.$method($($argument),*).await,
+            AnyParking::Table(store) => Box::pin(store.$method($($argument),*)).await,
+            AnyParking::Database(store) => Box::pin(store.$method($($argument),*)).await,
+        }
+    };
+}
+
+impl Parking for AnyParking {
+    async fn park(&self, parked: &ParkedEvent, now: u64) -> Result<(), ParkingError> {
+        dispatch!(self.park(parked, now))
+    }
+
+    async fn follow(&self, event: &Event, now: u64) -> Result<bool, ParkingError> {
+        dispatch!(self.follow(event, now))
+    }
+
+    async fn key(&self, group: &str) -> Result<Option<Key>, ParkingError> {
+        dispatch!(self.key(group))
+    }
+
+    async fn keys(
+        &self,
+        after: Option<&str>,
+        limit: usize,
+    ) -> Result<Vec<(String, Key)>, ParkingError> {
+        dispatch!(self.keys(after, limit))
+    }
+
+    async fn events(
+        &self,
+        group: &str,
+        after: Option<&str>,
+        limit: usize,
+    ) -> Result<Vec<ParkedEvent>, ParkingError> {
+        dispatch!(self.events(group, after, limit))
+    }
+
+    async fn take(&self, group: &str, now: u64) -> Result<Option<Key>, ParkingError> {
+        dispatch!(self.take(group, now))
+    }
+
+    async fn finish(&self, group: &str, sequence: &str) -> Result<bool, ParkingError> {
+        dispatch!(self.finish(group, sequence))
+    }
+
+    async fn acknowledged(&self, event: &Event) -> Result<(), ParkingError> {
+        dispatch!(self.acknowledged(event))
+    }
+
+    async fn fail_again(&self, parked: &ParkedEvent) -> Result<(), ParkingError> {
+        dispatch!(self.fail_again(parked))
+    }
+
+    async fn done(&self, known_by: &str) -> Result<Vec<String>, ParkingError> {
+        dispatch!(self.done(known_by))
+    }
+
+    async fn progress(&self, known_by: &str, done: &[String]) -> Result<(), ParkingError> {
+        dispatch!(self.progress(known_by, done))
+    }
+
+    async fn forget(&self, known_by: &str) -> Result<(), ParkingError> {
+        dispatch!(self.forget(known_by))
+    }
+
+    async fn change(&self, change: &Change) -> Result<(), ParkingError> {
+        dispatch!(self.change(change))
+    }
+
+    async fn audit(&self, limit: usize) -> Result<Vec<Audit>, ParkingError> {
+        dispatch!(self.audit(limit))
+    }
+
+    fn backlog(&self) -> Option<BacklogHandle> {
+        Some(BacklogHandle(self.backlog_store()))
+    }
+}

@@ -1,0 +1,385 @@
+//! A parking store in a DynamoDB table, which any number of workers can share.
+//!
+//! | `pk` | `sk` | Content |
+//! |---|---|---|
+//! | `keys` | The ordering key | A key that is parked for all destinations: state, rate, time parked, event count and the worker that is retrying it |
+//! | `key#` + ordering key | `k#` | A marker for such a key, so that events need not read the partition `keys` |
+//! | `key#` + ordering key | `e#` + sequence | An event, or the first part of a large event |
+//! | `key#` + ordering key | `p#` + sequence + `#` + number | A further part of an event that is too large for one item |
+//! | `done#` + idempotency key | `-` | The destinations that have received the event; expires by TTL (`expires_at`) |
+//! | `audit` | Time and a random suffix | An audit record |
+//!
+//! `backlog_items` lists the items of the backlog.
+//!
+//! An event and its key's event count change in one transaction, so a key is unparked exactly when its last event is
+//! removed. Transactions that conflict with each other are retried.
+
+mod backlog;
+mod backlog_items;
+mod calls;
+mod identity;
+mod record;
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::time::Duration;
+
+use aws_config::retry::RetryConfig;
+use aws_sdk_dynamodb::Client;
+use aws_sdk_dynamodb::types::builders::TransactWriteItemBuilder;
+use aws_sdk_dynamodb::types::{AttributeValue, Delete, TransactWriteItem};
+use hookgate_delivery::event::Event;
+use hookgate_delivery::parking::backlog::store::BacklogStore as _;
+use hookgate_delivery::parking::command::{Audit, Change, Step};
+use hookgate_delivery::parking::{
+    FINISHED, Key, KeyState, MAX_LEASE_AHEAD, NEXT_PLACE, ParkedEvent, Parking, ParkingError,
+    damaged, lease_duration,
+};
+use hookgate_delivery::{failpoint, parked_in_backlog};
+use hookgate_net::proxy::Proxy;
+use hookgate_worker_aws::client::ClientSettings;
+use record::{
+    EventState, Item, as_bytes, as_number, as_text, done_at, done_item, event_at, is_acknowledged,
+    key_at, marker_at, number, parked_key, part_at, read, text, unpacked,
+};
+
+/// The maximum number of attempts for an operation that conflicts with another transaction.
+const ROUNDS: u32 = 8;
+
+/// The timeout for one DynamoDB operation.
+const TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The name and location of the DynamoDB table.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TableSettings {
+    /// The table's name.
+    pub table: String,
+    /// The AWS region. `None` uses the region from the environment.
+    pub region: Option<String>,
+    /// The endpoint URL. `None` uses the default AWS endpoint.
+    pub endpoint: Option<String>,
+}
+
+/// A parking store in a DynamoDB table.
+#[derive(Clone)]
+pub struct DynamoParking {
+    client: Client,
+    table: String,
+    /// A random id that identifies this worker as the holder of a retry lease.
+    worker: String,
+    /// Whether the backlog was on when the settings were last read. Every parked key then has a marker.
+    has_markers: Arc<AtomicBool>,
+}
+
+impl DynamoParking {
+    /// Creates the store without sending any request to the table.
+    pub async fn new(settings: TableSettings) -> Self {
+        Self::through(settings, None).await
+    }
+
+    /// Like [`Self::new`], with `aws.proxy`.
+    pub(crate) async fn through(settings: TableSettings, proxy: Option<Proxy>) -> Self {
+        let calls = ClientSettings {
+            region: settings.region.as_deref(),
+            endpoint: settings.endpoint.as_deref(),
+            key: None,
+            timeout: TIMEOUT,
+            // Every operation is safe to repeat, so the SDK may retry it.
+            retry: RetryConfig::standard(),
+        };
+        Self::with(
+            Client::new(&calls.config_through(proxy).await),
+            settings.table,
+        )
+    }
+
+    /// Creates the store with an existing client.
+    pub(crate) fn with(client: Client, table: String) -> Self {
+        Self {
+            client,
+            table,
+            worker: format!("{:032x}", fastrand::u128(..)),
+            has_markers: Arc::default(),
+        }
+    }
+
+    /// Checks that the table is usable by querying for one key.
+    pub async fn check(&self) -> Result<(), ParkingError> {
+        self.keys_for_all(None, 1).await.map(drop)
+    }
+
+    /// Reassembles an event from its items. Returns `None` if the event was removed in the meantime.
+    async fn parked(&self, group: &str, head: &Item) -> Result<Option<ParkedEvent>, ParkingError> {
+        let mut packed = read(head, "event", as_bytes)?.to_vec();
+        let sequence = read(head, "sk", as_text)?.trim_start_matches("e#");
+        for part in 1..read(head, "parts", as_number)? {
+            let part = usize::try_from(part).unwrap_or(usize::MAX);
+            let Some(item) = self.get(part_at(group, sequence, part)).await? else {
+                return Ok(None);
+            };
+            packed.extend_from_slice(read(&item, "event", as_bytes)?);
+        }
+        let state: EventState = serde_json::from_str(read(head, "state", as_text)?)?;
+        let event = unpacked(&packed)
+            .unwrap_or_else(|_| damaged::placeholder(damaged::salvage(&packed), group, sequence));
+        Ok(Some(ParkedEvent {
+            failed: event.is_damaged().then(damaged::failure).or(state.failed),
+            event,
+            parked_at: state.parked_at,
+            done: state.done,
+            acknowledged: is_acknowledged(head)?,
+        }))
+    }
+
+    /// Stores an event and applies the update `key` to the key's record, unless the event is already stored. Returns
+    /// `false` if the condition of that update fails.
+    async fn add(
+        &self,
+        mut parked: ParkedEvent,
+        key: TransactWriteItem,
+        marker: Option<TransactWriteItem>,
+    ) -> Result<bool, ParkingError> {
+        failpoint::here(failpoint::BEFORE_PARK);
+        loop {
+            let event = &parked.event;
+            // Keep the event's progress record, because a retry may have changed it since it was read.
+            let mut items = vec![key.clone()];
+            items.extend(self.puts(&parked)?);
+            items.extend(marker.clone());
+            match self.transaction(items).await? {
+                None => return Ok(true),
+                Some(refused) if refused.first() == Some(&true) => return Ok(false),
+                Some(_) => {}
+            }
+            match self.get(event_at(event.group(), &event.sequence)).await? {
+                Some(head) if read(&head, "known_by", as_text)? == event.known_by() => {
+                    return Ok(true);
+                }
+                Some(_) => parked.event.sequence.push(NEXT_PLACE),
+                None => {}
+            }
+        }
+    }
+
+    async fn step(&self, step: &Step, change: &Change) -> Result<(), ParkingError> {
+        if step.remove.len() > 1 {
+            // Stop any retry first. Otherwise it could deliver the events that are about to be dropped.
+            self.set_state(&step.group, KeyState::Parked, change)
+                .await?;
+        }
+        for sequence in &step.remove {
+            self.finish(&step.group, sequence).await?;
+        }
+        self.set_state(&step.group, step.state, change).await
+    }
+
+    async fn set_state(
+        &self,
+        group: &str,
+        state: KeyState,
+        change: &Change,
+    ) -> Result<(), ParkingError> {
+        let values = [
+            (":state", text(state.name())),
+            (":rate", number(change.audit.rate)),
+            (":shares", AttributeValue::Bool(change.shares_rate())),
+        ];
+        let update = "SET #state = :state, #rate = :rate, shares_rate = :shares";
+        self.update_key(group, update, "attribute_exists(pk)", values)
+            .await
+            .map(drop)
+    }
+}
+
+impl Parking for DynamoParking {
+    parked_in_backlog!();
+
+    async fn park(&self, parked: &ParkedEvent, now: u64) -> Result<(), ParkingError> {
+        let group = parked.event.group();
+        let key = self.update(
+            key_at(group),
+            "SET #state = :parked, since = if_not_exists(since, :now), #rate = :none ADD events :one",
+            None,
+            [
+                (":parked", text("parked")),
+                (":now", number(now)),
+                (":none", number(0)),
+                (":one", number(1)),
+            ],
+        )?;
+        let marker = self.put_of(marker_at(group))?;
+        self.add(parked.clone(), key, Some(marker)).await.map(drop)
+    }
+
+    async fn follow(&self, event: &Event, now: u64) -> Result<bool, ParkingError> {
+        // Most keys are not parked.
+        if self.get(key_at(event.group())).await?.is_none() {
+            return Ok(false);
+        }
+        let parked = ParkedEvent {
+            event: event.clone(),
+            parked_at: now,
+            failed: None,
+            done: self.done(event.known_by()).await?,
+            acknowledged: false,
+        };
+        let key = self.update(
+            key_at(event.group()),
+            "ADD events :one",
+            Some("attribute_exists(pk)"),
+            [(":one", number(1))],
+        )?;
+        self.add(parked, key, None).await
+    }
+
+    async fn take(&self, group: &str, now: u64) -> Result<Option<Key>, ParkingError> {
+        let until = now + u64::try_from(lease_duration().as_millis()).unwrap_or(u64::MAX);
+        self.update_key(
+            group,
+            "SET #worker = :mine, #until = :until",
+            "#state = :retry AND (attribute_not_exists(#worker) OR #worker = :mine OR #until < :now OR #until > :latest)",
+            [
+                (":mine", text(&self.worker)),
+                (":until", number(until)),
+                (":retry", text("retry")),
+                (":now", number(now)),
+                (":latest", number(now + MAX_LEASE_AHEAD)),
+            ],
+        )
+        .await
+    }
+
+    async fn finish(&self, group: &str, sequence: &str) -> Result<bool, ParkingError> {
+        for _ in 0..ROUNDS {
+            let head = self.get(event_at(group, sequence)).await?;
+            let key = self.get(key_at(group)).await?;
+            let (Some(head), Some(key)) = (head, &key) else {
+                return Ok(key.is_none());
+            };
+            let known_by = read(&head, "known_by", as_text)?;
+            let acknowledged = is_acknowledged(&head)?;
+            let events = parked_key(key)?.events;
+            let mut items = Vec::new();
+            let gone = Delete::builder()
+                .table_name(&self.table)
+                .set_key(Some(event_at(group, sequence)))
+                .condition_expression("acknowledged = :seen")
+                .expression_attribute_values(":seen", AttributeValue::Bool(acknowledged))
+                .build();
+            items.push(self.item(gone, TransactWriteItemBuilder::delete)?);
+            for part in 1..read(&head, "parts", as_number)? {
+                let part = usize::try_from(part).unwrap_or(usize::MAX);
+                items.push(self.delete_of(part_at(group, sequence, part))?);
+            }
+            items.push(if acknowledged {
+                self.delete_of(done_at(known_by))?
+            } else {
+                self.put_of(done_item(known_by, &[FINISHED.to_owned()])?)?
+            });
+            if events <= 1 {
+                items.push(self.delete_of(marker_at(group))?);
+            }
+            items.push(if events > 1 {
+                self.update(
+                    key_at(group),
+                    "ADD events :less",
+                    Some("events > :one"),
+                    [(":less", number(-1)), (":one", number(1))],
+                )?
+            } else {
+                let unparked = Delete::builder()
+                    .table_name(&self.table)
+                    .set_key(Some(key_at(group)))
+                    .condition_expression("events = :seen")
+                    .expression_attribute_values(":seen", number(events))
+                    .build();
+                self.item(unparked, TransactWriteItemBuilder::delete)?
+            });
+            if self.transaction(items).await?.is_none() {
+                return Ok(events <= 1);
+            }
+        }
+        Err(self.broken("an event was modified concurrently on every attempt to remove it"))
+    }
+
+    async fn acknowledged(&self, event: &Event) -> Result<(), ParkingError> {
+        let mut sequence = event.sequence.clone();
+        loop {
+            let at = event_at(event.group(), &sequence);
+            let noted = self.update(
+                at.clone(),
+                "SET acknowledged = :yes",
+                Some("known_by = :event"),
+                [
+                    (":yes", AttributeValue::Bool(true)),
+                    (":event", text(event.known_by())),
+                ],
+            )?;
+            if self.transaction(vec![noted]).await?.is_none() {
+                return Ok(());
+            }
+            if self.get(at).await?.is_none() {
+                // The event was removed in the meantime, so its progress record is no longer needed.
+                return self.forget(event.known_by()).await;
+            }
+            sequence.push(NEXT_PLACE);
+        }
+    }
+
+    async fn fail_again(&self, parked: &ParkedEvent) -> Result<(), ParkingError> {
+        let (group, sequence) = (parked.event.group(), &parked.event.sequence);
+        let event = self.update(
+            event_at(group, sequence),
+            "SET #state = :state",
+            Some("attribute_exists(pk)"),
+            [(":state", EventState::of(parked)?)],
+        )?;
+        let progress = self.delete_of(done_at(parked.event.known_by()))?;
+        for _ in 0..ROUNDS {
+            let Some(key) = self.key_for_all(group).await? else {
+                return Ok(());
+            };
+            let mut items = vec![event.clone(), progress.clone()];
+            let first = self.events_for_all(group, None, 1).await?.pop();
+            if first.is_none_or(|first| first.event.sequence >= *sequence) {
+                // The count changes if an event is stored after the read above.
+                items.push(self.update(
+                    key_at(group),
+                    "SET #state = :parked REMOVE #worker, #until",
+                    Some("events = :events OR (attribute_exists(pk) AND attribute_not_exists(events))"),
+                    [(":parked", text("parked")), (":events", number(key.events))],
+                )?);
+            }
+            match self.transaction(items).await? {
+                Some(refused) if refused.first() == Some(&false) => {}
+                // The event's condition fails if it was dropped in the meantime, which is not an error.
+                _ => return Ok(()),
+            }
+        }
+        Err(self.broken("new events of the key interrupted every attempt to stop its retry"))
+    }
+
+    async fn done(&self, known_by: &str) -> Result<Vec<String>, ParkingError> {
+        match self.get(done_at(known_by)).await? {
+            Some(item) => Ok(serde_json::from_str(read(&item, "done", as_text)?)?),
+            None => Ok(Vec::new()),
+        }
+    }
+
+    async fn progress(&self, known_by: &str, done: &[String]) -> Result<(), ParkingError> {
+        self.put(done_item(known_by, done)?).await
+    }
+
+    async fn forget(&self, known_by: &str) -> Result<(), ParkingError> {
+        self.delete(done_at(known_by)).await
+    }
+
+    async fn audit(&self, limit: usize) -> Result<Vec<Audit>, ParkingError> {
+        let latest = self.partition("audit").scan_index_forward(false);
+        let records = self.items(latest, limit).await?;
+        let all = records
+            .iter()
+            .map(|item| Ok(serde_json::from_str(read(item, "record", as_text)?)?));
+        all.collect()
+    }
+}

@@ -1,0 +1,210 @@
+//! Defines the backlog's items, and converts writes to transactions.
+//!
+//! | `pk` | `sk` | Content |
+//! |---|---|---|
+//! | `key#` + ordering key | `k#` + destination | A key record |
+//! | `key#` + ordering key | `b#` + destination, position | An entry, or the first part of a large entry |
+//! | `key#` + ordering key | `c#` + destination, position, number | A further part of an entry |
+//! | `due#` + shard + `#` + destination | Due time, ordering key | The index of waiting keys by due time |
+//! | `oldest#` + shard + `#` + destination | Time of the first entry, ordering key | The index of waiting keys by age |
+//! | `parked#` + shard | Ordering key, destination | A copy of the record of a key that is not waiting |
+//! | `totals#` + shard | Destination, tenant | The number of entries of waiting keys |
+//! | `settings` | The name | A setting |
+//!
+//! A comma stands for U+001F, which sorts before every character of a name. The shard is a hash of the ordering key, so
+//! the writes of one destination spread over several partitions.
+
+use std::collections::BTreeMap;
+
+use aws_sdk_dynamodb::primitives::Blob;
+use aws_sdk_dynamodb::types::builders::TransactWriteItemBuilder;
+use aws_sdk_dynamodb::types::{AttributeValue, Delete, Put, TransactWriteItem};
+use hookgate_delivery::parking::ParkingError;
+use hookgate_delivery::parking::backlog::record::{BacklogId, KeyRecord};
+use hookgate_delivery::parking::backlog::store::{BacklogWrite, KeyChange};
+use ring::digest::{SHA256, digest};
+
+use super::DynamoParking;
+use super::record::{Item, PART, at, done_at, done_item, names, number, text};
+
+/// The number of shards. It is part of the stored format.
+pub(super) const SHARDS: u8 = 8;
+
+pub(super) const SEPARATOR: char = '\u{1f}';
+
+pub(super) fn shard(key: &str) -> u8 {
+    digest(&SHA256, key.as_bytes()).as_ref()[0] % SHARDS
+}
+
+pub(super) fn key_partition(key: &str) -> String {
+    format!("key#{key}")
+}
+
+pub(super) fn record_at(id: &BacklogId) -> Item {
+    at(&key_partition(&id.key), &format!("k#{}", id.destination))
+}
+
+pub(super) fn entry_prefix(id: &BacklogId) -> String {
+    format!("b#{}{SEPARATOR}", id.destination)
+}
+
+pub(super) fn entry_part_at(id: &BacklogId, position: &str, part: usize) -> Item {
+    let sort_key = match part {
+        0 => format!("{}{position}", entry_prefix(id)),
+        _ => format!(
+            "c#{}{SEPARATOR}{position}{SEPARATOR}{part:03}",
+            id.destination
+        ),
+    };
+    at(&key_partition(&id.key), &sort_key)
+}
+
+pub(super) fn parked_sort_key(id: &BacklogId) -> String {
+    format!("{}{SEPARATOR}{}", id.key, id.destination)
+}
+
+/// Returns the keys of a record's items in the indexes.
+fn index_keys(record: Option<&KeyRecord>) -> Vec<Item> {
+    let Some(record) = record else {
+        return Vec::new();
+    };
+    let (BacklogId { key, destination }, shard) = (&record.id, shard(&record.id.key));
+    let by_time = |(index, time): (&str, u64)| {
+        at(
+            &format!("{index}#{shard}#{destination}"),
+            &format!("{time:020}{SEPARATOR}{key}"),
+        )
+    };
+    match record.is_waiting() {
+        true => [("due", record.due), ("oldest", record.oldest)]
+            .map(by_time)
+            .into(),
+        false => vec![at(&format!("parked#{shard}"), &parked_sort_key(&record.id))],
+    }
+}
+
+/// The items of one write, except for the totals. If the write has a condition, it is on the first item.
+pub(super) struct WriteItems {
+    pub items: Vec<TransactWriteItem>,
+    /// The approximate size of the items that are written or deleted, in bytes.
+    pub bytes: usize,
+}
+
+impl DynamoParking {
+    pub(super) fn write_items(&self, write: &BacklogWrite) -> Result<WriteItems, ParkingError> {
+        let (mut items, mut bytes) = (Vec::new(), 0);
+        if let Some(change) = &write.change {
+            let record = change
+                .after
+                .as_ref()
+                .map(serde_json::to_string)
+                .transpose()?;
+            bytes += record.as_ref().map_or(0, |record| 2 * record.len());
+            items.push(self.record_item(change, record.as_deref())?);
+            let (before, after) = (
+                index_keys(change.before.as_ref()),
+                index_keys(change.after.as_ref()),
+            );
+            for stale in before.iter().filter(|item| !after.contains(item)) {
+                items.push(self.delete_of(stale.clone())?);
+            }
+            let copy = record.filter(|_| {
+                change
+                    .after
+                    .as_ref()
+                    .is_some_and(|after| !after.is_waiting())
+            });
+            for mut item in after
+                .into_iter()
+                .filter(|item| copy.is_some() || !before.contains(item))
+            {
+                item.extend(copy.as_ref().map(|copy| ("record".to_owned(), text(copy))));
+                items.push(self.put_of(item)?);
+            }
+            if let Some((position, entry)) = &change.add {
+                bytes += entry.len();
+                for (n, part) in entry.chunks(PART).enumerate() {
+                    let mut item = entry_part_at(&change.id, position, n);
+                    item.insert("entry".into(), AttributeValue::B(Blob::new(part)));
+                    item.insert("parts".into(), number(entry.len().div_ceil(PART)));
+                    items.push(self.put_of(item)?);
+                }
+            }
+            for (position, size) in &change.remove {
+                bytes += size;
+                for part in 0..size.div_ceil(PART) {
+                    items.push(self.delete_of(entry_part_at(&change.id, position, part))?);
+                }
+            }
+        }
+        match &write.progress {
+            Some((effect, done)) if done.is_empty() => items.push(self.delete_of(done_at(effect))?),
+            Some((effect, done)) => items.push(self.put_of(done_item(effect, done)?)?),
+            None => {}
+        }
+        Ok(WriteItems { items, bytes })
+    }
+
+    /// Builds the conditional write of a key record. `record` is the new record as JSON.
+    fn record_item(
+        &self,
+        change: &KeyChange,
+        record: Option<&str>,
+    ) -> Result<TransactWriteItem, ParkingError> {
+        let (condition, names, values) = match change.expected_version() {
+            Some(version) => (
+                "#version = :version",
+                Some(names(&["#version"])),
+                Some([(":version".to_owned(), number(version))].into()),
+            ),
+            None => ("attribute_not_exists(pk)", None, None),
+        };
+        let mut item = record_at(&change.id);
+        let Some((after, record)) = change.after.as_ref().zip(record) else {
+            let delete = Delete::builder()
+                .table_name(&self.table)
+                .set_key(Some(item))
+                .condition_expression(condition)
+                .set_expression_attribute_names(names)
+                .set_expression_attribute_values(values);
+            return self.item(delete.build(), TransactWriteItemBuilder::delete);
+        };
+        item.insert("version".into(), number(after.version));
+        item.insert("record".into(), text(record));
+        let put = Put::builder()
+            .table_name(&self.table)
+            .set_item(Some(item))
+            .condition_expression(condition)
+            .set_expression_attribute_names(names)
+            .set_expression_attribute_values(values);
+        self.item(put.build(), TransactWriteItemBuilder::put)
+    }
+
+    /// Builds the updates of the totals for changes in one shard.
+    pub(super) fn total_items<'a>(
+        &self,
+        shard: u8,
+        changes: impl Iterator<Item = &'a KeyChange>,
+    ) -> Result<Vec<TransactWriteItem>, ParkingError> {
+        let mut differences = BTreeMap::new();
+        for change in changes {
+            change.count(&mut differences);
+        }
+        differences.retain(|_, difference| *difference != 0);
+        let updates = differences
+            .into_iter()
+            .map(|((destination, tenant), difference)| {
+                let total = at(
+                    &format!("totals#{shard}"),
+                    &format!("{destination}{SEPARATOR}{tenant}"),
+                );
+                self.update(
+                    total,
+                    "ADD events :difference",
+                    None,
+                    [(":difference", number(difference))],
+                )
+            });
+        updates.collect()
+    }
+}

@@ -1,0 +1,252 @@
+//! Sends DynamoDB requests and builds transaction items. Reads are strongly consistent, and conflicting writes are
+//! retried.
+
+use std::time::Duration;
+
+use aws_sdk_dynamodb::error::{BuildError, ProvideErrorMetadata, SdkError};
+use aws_sdk_dynamodb::operation::query::builders::QueryFluentBuilder;
+use aws_sdk_dynamodb::operation::transact_write_items::TransactWriteItemsError;
+use aws_sdk_dynamodb::operation::update_item::UpdateItemError;
+use aws_sdk_dynamodb::types::builders::TransactWriteItemBuilder;
+use aws_sdk_dynamodb::types::{
+    AttributeValue, Delete, Put, ReturnValue, TransactWriteItem, Update,
+};
+use hookgate_delivery::outcome::chain;
+use hookgate_delivery::parking::error::THROTTLED;
+use hookgate_delivery::parking::{Key, ParkedEvent, ParkingError};
+
+use super::record::{self, Item, key_at, names, parked_key, text};
+use super::{DynamoParking, ROUNDS};
+
+/// Returns whether the code of an error, or of the reason for a cancelled transaction, means throttling.
+fn is_throttling(code: &str) -> bool {
+    [
+        "Throttling",
+        "ProvisionedThroughputExceeded",
+        "RequestLimitExceeded",
+    ]
+    .iter()
+    .any(|prefix| code.starts_with(prefix))
+}
+
+async fn give_way(round: u32) {
+    let most = 10 << round.min(6);
+    tokio::time::sleep(Duration::from_millis(fastrand::u64(0..most))).await;
+}
+
+impl DynamoParking {
+    fn failed<E, R>(&self, error: &SdkError<E, R>) -> ParkingError
+    where
+        E: ProvideErrorMetadata + std::error::Error + 'static,
+        R: std::fmt::Debug,
+    {
+        let reason = match error.as_service_error() {
+            Some(service) if service.code().is_some_and(is_throttling) => {
+                format!(
+                    "{THROTTLED}: {}",
+                    service.message().or(service.code()).unwrap_or_default()
+                )
+            }
+            Some(service) => format!(
+                "{}: {}",
+                service.code().unwrap_or("an error without a code"),
+                service.message().unwrap_or("no error message")
+            ),
+            None => chain(error),
+        };
+        self.broken(reason)
+    }
+
+    pub(super) fn broken(&self, reason: impl Into<String>) -> ParkingError {
+        ParkingError::Table {
+            table: self.table.clone(),
+            reason: reason.into(),
+        }
+    }
+
+    pub(super) async fn get(&self, at: Item) -> Result<Option<Item>, ParkingError> {
+        let asked = self.client.get_item().table_name(&self.table);
+        let answer = asked.set_key(Some(at)).consistent_read(true).send().await;
+        Ok(answer.map_err(|error| self.failed(&error))?.item)
+    }
+
+    /// Returns a query builder for all items of a partition.
+    pub(super) fn partition(&self, pk: &str) -> QueryFluentBuilder {
+        let query = self
+            .client
+            .query()
+            .table_name(&self.table)
+            .consistent_read(true);
+        query
+            .key_condition_expression("pk = :pk")
+            .expression_attribute_values(":pk", text(pk))
+    }
+
+    /// Runs a query, following pagination, and returns up to `limit` items.
+    pub(super) async fn items(
+        &self,
+        query: QueryFluentBuilder,
+        limit: usize,
+    ) -> Result<Vec<Item>, ParkingError> {
+        let mut items = Vec::new();
+        let mut from = None;
+        while items.len() < limit {
+            let mut asked = query.clone().set_exclusive_start_key(from);
+            if let Ok(most) = i32::try_from(limit - items.len()) {
+                asked = asked.limit(most);
+            }
+            let answer = asked.send().await.map_err(|error| self.failed(&error))?;
+            items.extend(answer.items.unwrap_or_default());
+            from = answer.last_evaluated_key.filter(|key| !key.is_empty());
+            if from.is_none() {
+                break;
+            }
+        }
+        Ok(items)
+    }
+
+    /// Builds the transaction items that store an event. Their condition fails if the event's position is already
+    /// occupied.
+    pub(super) fn puts(
+        &self,
+        parked: &ParkedEvent,
+    ) -> Result<Vec<TransactWriteItem>, ParkingError> {
+        let items = record::items(parked)?.into_iter().enumerate();
+        let puts = items.map(|(n, item)| {
+            let put = Put::builder().table_name(&self.table).set_item(Some(item));
+            let is_new = (n == 0).then(|| "attribute_not_exists(pk)".to_owned());
+            let put = put.set_condition_expression(is_new).build();
+            self.item(put, TransactWriteItemBuilder::put)
+        });
+        puts.collect()
+    }
+
+    pub(super) fn item<T>(
+        &self,
+        built: Result<T, BuildError>,
+        with: impl FnOnce(TransactWriteItemBuilder, T) -> TransactWriteItemBuilder,
+    ) -> Result<TransactWriteItem, ParkingError> {
+        let built = built.map_err(|error| self.broken(error.to_string()))?;
+        Ok(with(TransactWriteItem::builder(), built).build())
+    }
+
+    pub(super) fn put_of(&self, item: Item) -> Result<TransactWriteItem, ParkingError> {
+        let put = Put::builder().table_name(&self.table).set_item(Some(item));
+        self.item(put.build(), TransactWriteItemBuilder::put)
+    }
+
+    pub(super) fn delete_of(&self, at: Item) -> Result<TransactWriteItem, ParkingError> {
+        let delete = Delete::builder().table_name(&self.table);
+        let delete = delete.set_key(Some(at)).build();
+        self.item(delete, TransactWriteItemBuilder::delete)
+    }
+
+    /// Runs a transaction. Returns `None` if it committed. If a condition failed, returns one flag per item that says
+    /// whether that item's condition failed.
+    pub(super) async fn transaction(
+        &self,
+        items: Vec<TransactWriteItem>,
+    ) -> Result<Option<Vec<bool>>, ParkingError> {
+        let mut is_throttled = false;
+        for round in 0..ROUNDS {
+            let asked = self.client.transact_write_items();
+            let asked = asked.set_transact_items(Some(items.clone()));
+            let Err(error) = asked.send().await else {
+                return Ok(None);
+            };
+            let Some(TransactWriteItemsError::TransactionCanceledException(cancelled)) =
+                error.as_service_error()
+            else {
+                return Err(self.failed(&error));
+            };
+            let reasons = cancelled.cancellation_reasons();
+            let refused: Vec<bool> = reasons
+                .iter()
+                .map(|reason| reason.code() == Some("ConditionalCheckFailed"))
+                .collect();
+            if refused.contains(&true) {
+                return Ok(Some(refused));
+            }
+            let codes = || reasons.iter().filter_map(|reason| reason.code());
+            is_throttled = codes().any(is_throttling);
+            if !is_throttled && !codes().any(|code| code == "TransactionConflict") {
+                return Err(self.failed(&error));
+            }
+            give_way(round).await;
+        }
+        Err(self.broken(match is_throttled {
+            true => format!("{THROTTLED}: a transaction was cancelled {ROUNDS} times"),
+            false => format!("a transaction conflicted with another {ROUNDS} times"),
+        }))
+    }
+
+    /// Updates a key's record and returns the new record, or `None` if the condition fails.
+    pub(super) async fn update_key(
+        &self,
+        group: &str,
+        update: &str,
+        condition: &str,
+        values: impl IntoIterator<Item = (&str, AttributeValue)>,
+    ) -> Result<Option<Key>, ParkingError> {
+        let values = values.into_iter();
+        let values = values.map(|(name, value)| (name.to_owned(), value));
+        let asked = self
+            .client
+            .update_item()
+            .table_name(&self.table)
+            .set_key(Some(key_at(group)))
+            .update_expression(update)
+            .condition_expression(condition)
+            .return_values(ReturnValue::AllNew)
+            .set_expression_attribute_names(Some(names(&[update, condition])))
+            .set_expression_attribute_values(Some(values.collect()));
+        for round in 0..ROUNDS {
+            let error = match asked.clone().send().await {
+                Ok(answer) => return parked_key(&answer.attributes.unwrap_or_default()).map(Some),
+                Err(error) => error,
+            };
+            match error.as_service_error() {
+                Some(UpdateItemError::ConditionalCheckFailedException(_)) => return Ok(None),
+                Some(UpdateItemError::TransactionConflictException(_)) => give_way(round).await,
+                _ => return Err(self.failed(&error)),
+            }
+        }
+        Err(self.broken("an update of a key conflicted with a transaction on every attempt"))
+    }
+
+    pub(super) async fn delete(&self, at: Item) -> Result<(), ParkingError> {
+        let asked = self.client.delete_item().table_name(&self.table);
+        let answer = asked.set_key(Some(at)).send().await;
+        answer.map(drop).map_err(|error| self.failed(&error))
+    }
+
+    pub(super) async fn put(&self, item: Item) -> Result<(), ParkingError> {
+        let asked = self.client.put_item().table_name(&self.table);
+        let answer = asked.set_item(Some(item)).send().await;
+        answer.map(drop).map_err(|error| self.failed(&error))
+    }
+
+    /// Builds a transaction item that updates a key's record or an event's first item.
+    pub(super) fn update(
+        &self,
+        at: Item,
+        update: &str,
+        condition: Option<&str>,
+        values: impl IntoIterator<Item = (&'static str, AttributeValue)>,
+    ) -> Result<TransactWriteItem, ParkingError> {
+        let values: Item = values
+            .into_iter()
+            .map(|(name, value)| (name.to_owned(), value))
+            .collect();
+        let names = names(&[update, condition.unwrap_or_default()]);
+        let built = Update::builder()
+            .table_name(&self.table)
+            .set_key(Some(at))
+            .update_expression(update)
+            .set_condition_expression(condition.map(str::to_owned))
+            .set_expression_attribute_names((!names.is_empty()).then_some(names))
+            .set_expression_attribute_values((!values.is_empty()).then_some(values))
+            .build();
+        self.item(built, TransactWriteItemBuilder::update)
+    }
+}

@@ -1,0 +1,84 @@
+//! The queries for the identity of a parking table.
+
+use std::collections::BTreeSet;
+
+use aws_sdk_dynamodb::types::Put;
+use aws_sdk_dynamodb::types::builders::TransactWriteItemBuilder;
+use futures_util::future::try_join_all;
+use hookgate_delivery::parking::ParkingError;
+use hookgate_delivery::parking::backlog::record::BacklogId;
+use hookgate_delivery::parking::backlog::store::BacklogStore;
+
+use super::DynamoParking;
+use super::record::{as_text, at, read, text};
+
+/// The number of keys that are read concurrently.
+const CONCURRENT_KEYS: usize = 64;
+
+impl DynamoParking {
+    pub(crate) async fn setting_or_insert(
+        &self,
+        name: &str,
+        value: &str,
+    ) -> Result<String, ParkingError> {
+        let put = Put::builder()
+            .table_name(&self.table)
+            .set_item(Some(at("settings", name)))
+            .item("setting", text(value))
+            .condition_expression("attribute_not_exists(pk)");
+        let put = self.item(put.build(), TransactWriteItemBuilder::put)?;
+        self.transaction(vec![put]).await?;
+        let stored = self.get(at("settings", name)).await?.unwrap_or_default();
+        Ok(read(&stored, "setting", as_text)?.to_owned())
+    }
+
+    /// Finds the keys through the indexes, because workers are not permitted to scan the table.
+    #[doc(hidden)]
+    pub async fn last_position(&self) -> Result<Option<String>, ParkingError> {
+        let parked = BacklogStore::parked(self, &BacklogId::default(), usize::MAX).await?;
+        let mut last = parked.into_iter().map(|record| record.last).max();
+        let totals = self.overview().await?.totals;
+        let destinations: BTreeSet<_> = totals.into_keys().map(|(name, _)| name).collect();
+        for destination in destinations {
+            for keys in self
+                .due(&destination, usize::MAX)
+                .await?
+                .chunks(CONCURRENT_KEYS)
+            {
+                let records = try_join_all(keys.iter().map(|(_, key)| self.records(key))).await?;
+                last = last.max(
+                    records
+                        .into_iter()
+                        .flatten()
+                        .map(|record| record.last)
+                        .max(),
+                );
+            }
+        }
+        for keys in self
+            .keys_for_all(None, usize::MAX)
+            .await?
+            .chunks(CONCURRENT_KEYS)
+        {
+            let found = try_join_all(keys.iter().map(|(key, _)| self.last_parked(key))).await?;
+            last = last.max(found.into_iter().flatten().max());
+        }
+        Ok(last)
+    }
+
+    /// Returns the last position of a key that is parked for all destinations.
+    async fn last_parked(&self, key: &str) -> Result<Option<String>, ParkingError> {
+        let query = self
+            .partition(&format!("key#{key}"))
+            .key_condition_expression("pk = :pk AND sk BETWEEN :first AND :last")
+            .expression_attribute_values(":first", text("e#"))
+            .expression_attribute_values(":last", text("e$"))
+            .scan_index_forward(false);
+        let Some(item) = self.items(query, 1).await?.pop() else {
+            return Ok(None);
+        };
+        Ok(read(&item, "sk", as_text)?
+            .strip_prefix("e#")
+            .map(str::to_owned))
+    }
+}

@@ -1,0 +1,174 @@
+//! Defines the primary keys and attributes of the table's items, and splits large events across several items.
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use aws_sdk_dynamodb::primitives::Blob;
+use aws_sdk_dynamodb::types::AttributeValue;
+use hookgate_delivery::event::Event;
+use hookgate_delivery::parking::{
+    FailureRecord, Key, KeyState, ParkedEvent, ParkingError, checksum, split_body,
+};
+use serde::{Deserialize, Serialize};
+
+pub(super) type Item = HashMap<String, AttributeValue>;
+
+/// The maximum number of event bytes per item, which is well below DynamoDB's item size limit of 400 KB.
+pub(super) const PART: usize = 300 << 10;
+
+/// How long a progress record is kept for an event that may be redelivered. This exceeds the maximum retention of a
+/// queue and its dead-letter queue combined (14 days each).
+const REMEMBERED: Duration = Duration::from_hours(30 * 24);
+
+/// The mutable part of a parked event.
+#[derive(Serialize, Deserialize)]
+pub(super) struct EventState {
+    pub(super) parked_at: u64,
+    pub(super) failed: Option<FailureRecord>,
+    pub(super) done: Vec<String>,
+}
+
+pub(super) fn text(text: impl Into<String>) -> AttributeValue {
+    AttributeValue::S(text.into())
+}
+
+pub(super) fn number(number: impl std::fmt::Display + Copy) -> AttributeValue {
+    AttributeValue::N(number.to_string())
+}
+
+pub(super) fn key_at(group: &str) -> Item {
+    at("keys", group)
+}
+
+/// Returns the key of a parked key's marker. It sorts directly before the key's backlog records.
+pub(super) fn marker_at(group: &str) -> Item {
+    at(&format!("key#{group}"), "k#")
+}
+
+pub(super) fn event_at(group: &str, sequence: &str) -> Item {
+    at(&format!("key#{group}"), &format!("e#{sequence}"))
+}
+
+pub(super) fn part_at(group: &str, sequence: &str, part: usize) -> Item {
+    at(&format!("key#{group}"), &format!("p#{sequence}#{part:03}"))
+}
+
+pub(super) fn done_at(known_by: &str) -> Item {
+    at(&format!("done#{known_by}"), "-")
+}
+
+pub(super) fn at(pk: &str, sk: &str) -> Item {
+    [("pk".to_owned(), text(pk)), ("sk".to_owned(), text(sk))].into()
+}
+
+/// Serializes an event as JSON without the body, followed by a newline and the body.
+pub(super) fn packed(event: &Event) -> Result<Vec<u8>, ParkingError> {
+    let head = Event {
+        body: String::new(),
+        ..event.clone()
+    };
+    checksum::encode(&head, Some(&event.body)).map(String::into_bytes)
+}
+
+pub(super) fn unpacked(packed: &[u8]) -> Result<Event, ParkingError> {
+    let (head, body) = split_body(checksum::verified(packed)?)?;
+    Ok(Event {
+        body: body.to_owned(),
+        ..serde_json::from_slice(head)?
+    })
+}
+
+/// Reads an attribute. The error names the attribute if it is missing or has the wrong type.
+pub(super) fn read<'a, T>(
+    item: &'a Item,
+    name: &str,
+    of: impl Fn(&'a AttributeValue) -> Option<T>,
+) -> Result<T, ParkingError> {
+    item.get(name)
+        .and_then(of)
+        .ok_or_else(|| ParkingError::damaged(format!("`{name}` is missing or has the wrong type")))
+}
+
+pub(super) fn as_text(value: &AttributeValue) -> Option<&str> {
+    value.as_s().ok().map(String::as_str)
+}
+
+pub(super) fn as_number(value: &AttributeValue) -> Option<u64> {
+    value.as_n().ok()?.parse().ok()
+}
+
+pub(super) fn as_bytes(value: &AttributeValue) -> Option<&[u8]> {
+    value.as_b().ok().map(AsRef::as_ref)
+}
+
+pub(super) fn is_acknowledged(item: &Item) -> Result<bool, ParkingError> {
+    read(item, "acknowledged", |value| value.as_bool().ok().copied())
+}
+
+pub(super) fn parked_key(item: &Item) -> Result<Key, ParkingError> {
+    let state = match read(item, "state", as_text)? {
+        "retry" => KeyState::Retry,
+        _ => KeyState::Parked,
+    };
+    Ok(Key {
+        state,
+        since: read(item, "since", as_number)?,
+        rate: u32::try_from(read(item, "rate", as_number)?).unwrap_or(u32::MAX),
+        shares_rate: item.get("shares_rate") == Some(&AttributeValue::Bool(true)),
+        events: read(item, "events", as_number)?,
+    })
+}
+
+/// Returns the expression attribute names for the DynamoDB reserved words that `expressions` use.
+pub(super) fn names(expressions: &[&str]) -> HashMap<String, String> {
+    let reserved = ["#state", "#until", "#worker", "#rate", "#version"];
+    let used = reserved
+        .into_iter()
+        .filter(|name| expressions.iter().any(|text| text.contains(name)));
+    used.map(|name| (name.to_owned(), name[1..].to_owned()))
+        .collect()
+}
+
+pub(super) fn done_item(known_by: &str, done: &[String]) -> Result<Item, ParkingError> {
+    let now = hookgate_delivery::clock::wall_ms() / 1000;
+    let mut item = done_at(known_by);
+    item.insert("done".into(), text(serde_json::to_string(done)?));
+    item.insert("expires_at".into(), number(now + REMEMBERED.as_secs()));
+    Ok(item)
+}
+
+impl EventState {
+    /// Serializes the mutable part of an event for the `state` attribute of its first item.
+    pub(super) fn of(parked: &ParkedEvent) -> Result<AttributeValue, ParkingError> {
+        let state = Self {
+            parked_at: parked.parked_at,
+            failed: parked.failed.clone(),
+            done: parked.done.clone(),
+        };
+        Ok(text(serde_json::to_string(&state)?))
+    }
+}
+
+/// Splits an event into items. All mutable attributes are in the first item.
+pub(super) fn items(parked: &ParkedEvent) -> Result<Vec<Item>, ParkingError> {
+    let (group, sequence) = (parked.event.group(), parked.event.sequence.as_str());
+    let packed = packed(&parked.event)?;
+    let parts = packed.len().div_ceil(PART);
+    let mut items = Vec::new();
+    for (n, part) in packed.chunks(PART).enumerate() {
+        let mut item = match n {
+            0 => event_at(group, sequence),
+            part => part_at(group, sequence, part),
+        };
+        item.insert("event".into(), AttributeValue::B(Blob::new(part)));
+        if n == 0 {
+            let acknowledged = AttributeValue::Bool(parked.acknowledged);
+            item.insert("known_by".into(), text(parked.event.known_by()));
+            item.insert("parts".into(), number(parts));
+            item.insert("state".into(), EventState::of(parked)?);
+            item.insert("acknowledged".into(), acknowledged);
+        }
+        items.push(item);
+    }
+    Ok(items)
+}

@@ -1,0 +1,217 @@
+//! A parking store in a local database file. Only one process can open the file, so commands reach a running worker's
+//! store through its admin listener.
+
+pub(crate) mod backlog;
+pub(crate) mod backlog_tables;
+pub(crate) mod database;
+mod identity;
+pub mod layout;
+pub mod marker;
+mod read_queue;
+pub mod repair;
+mod space;
+pub(crate) mod tables;
+#[cfg(feature = "testing")]
+mod testing;
+
+use std::path::Path;
+use std::sync::Arc;
+
+use backlog_tables::BacklogTables;
+use database::ParkingFile;
+use hookgate_delivery::event::Event;
+use hookgate_delivery::parking::backlog::store::BacklogStore as _;
+use hookgate_delivery::parking::command::{Audit, Change};
+use hookgate_delivery::parking::{Key, KeyState, ParkedEvent, Parking, ParkingError};
+use hookgate_delivery::{failpoint, parked_in_backlog};
+use read_queue::ReadQueue;
+use redb::{ReadTransaction, ReadableTable as _, TableDefinition};
+use serde::de::DeserializeOwned;
+use tables::{AUDIT, PROGRESS, Tables, json};
+
+/// A parking store in a local database file.
+#[derive(Clone)]
+pub struct FileParking {
+    file: Arc<ParkingFile>,
+    reads: ReadQueue,
+}
+
+/// Returns the error for a panic in redb.
+fn damaged_page() -> ParkingError {
+    ParkingError::Damaged("a page cannot be read".into())
+}
+
+impl FileParking {
+    /// Opens the database in `directory`, creating it if necessary.
+    pub fn open(directory: &Path) -> Result<Self, ParkingError> {
+        Self::with_tables(ParkingFile::open(directory)?)
+    }
+
+    fn with(file: ParkingFile) -> Self {
+        Self {
+            file: Arc::new(file),
+            reads: ReadQueue::default(),
+        }
+    }
+
+    fn with_tables(database: ParkingFile) -> Result<Self, ParkingError> {
+        #[allow(
+            clippy::redundant_closure_for_method_calls,
+            reason = "the method path is not generic over the lifetime"
+        )]
+        database.write(|tables| tables.recount())?;
+        database.transact(|transaction| BacklogTables::open(transaction).map(drop))?;
+        Ok(Self::with(database))
+    }
+
+    /// Opens the database for a command. Never creates the file, because the worker could not write to a file created
+    /// by root. Opening read-only is fast for any file size, unless the worker was killed.
+    #[doc(hidden)]
+    pub fn open_for_command(directory: &Path, writes: bool) -> Result<Self, ParkingError> {
+        marker::expect_not_lost(directory)?;
+        if let Some(empty) = ParkingFile::in_place_of_missing(directory)? {
+            return Self::with_tables(empty);
+        }
+        if writes {
+            return Self::open(directory);
+        }
+        match ParkingFile::open_read_only(directory) {
+            Some(database) => Ok(Self::with(database)),
+            None => Self::open(directory),
+        }
+    }
+
+    /// Begins a read transaction for a backup. This method may block.
+    #[doc(hidden)]
+    pub fn snapshot(&self) -> Result<ReadTransaction, ParkingError> {
+        self.file.snapshot()
+    }
+
+    /// Runs a database operation on a blocking thread, so that it does not stall the async runtime.
+    async fn run<T: Send + 'static>(
+        &self,
+        run: impl FnOnce(&ParkingFile) -> Result<T, ParkingError> + Send + 'static,
+    ) -> Result<T, ParkingError> {
+        let database = Arc::clone(&self.file);
+        let ran = tokio::task::spawn_blocking(move || run(&database)).await;
+        ran.unwrap_or_else(|error| match error.is_panic() {
+            true => Err(damaged_page()),
+            false => Err(ParkingError::Database(error.to_string())),
+        })
+    }
+
+    async fn read<T: Send + 'static>(
+        &self,
+        read: impl FnOnce(&ReadTransaction) -> Result<T, ParkingError> + Send + 'static,
+    ) -> Result<T, ParkingError> {
+        let file = Arc::clone(&self.file);
+        let result = self.reads.run(move || file.read(read)).await;
+        result.unwrap_or_else(|| Err(damaged_page()))
+    }
+
+    async fn write<T: Send + 'static>(
+        &self,
+        change: impl FnOnce(&mut Tables<'_>) -> Result<T, ParkingError> + Send + 'static,
+    ) -> Result<T, ParkingError> {
+        self.run(|database| database.write(change)).await
+    }
+
+    /// Stores an event. Checks first that the file has not been removed or replaced, because it will hold the only copy
+    /// of the event.
+    async fn keep<T: Send + 'static>(
+        &self,
+        change: impl FnOnce(&mut Tables<'_>) -> Result<T, ParkingError> + Send + 'static,
+    ) -> Result<T, ParkingError> {
+        failpoint::here(failpoint::BEFORE_PARK);
+        self.run(|database| {
+            database
+                .expect_named()
+                .and_then(|()| database.write(change))
+        })
+        .await
+    }
+
+    /// Looks up one record, on the current thread if possible. A lookup is cheaper than switching to a blocking thread.
+    async fn get<T: DeserializeOwned + Send + 'static>(
+        &self,
+        table: TableDefinition<'static, &'static str, &'static [u8]>,
+        name: &str,
+    ) -> Result<Option<T>, ParkingError> {
+        let get = move |transaction: &ReadTransaction, name: &str| {
+            let table = transaction.open_table(table)?;
+            table
+                .get(name)?
+                .map(|found| json(found.value()))
+                .transpose()
+        };
+        if let Some(found) = self.file.read_now(|transaction| get(transaction, name)) {
+            return Ok(found);
+        }
+        let name = name.to_owned();
+        self.read(move |transaction| get(transaction, &name)).await
+    }
+}
+
+impl Parking for FileParking {
+    parked_in_backlog!();
+
+    async fn park(&self, parked: &ParkedEvent, now: u64) -> Result<(), ParkingError> {
+        let parked = parked.clone();
+        self.keep(move |tables| tables.park(parked, now)).await
+    }
+
+    async fn follow(&self, event: &Event, now: u64) -> Result<bool, ParkingError> {
+        // Most keys are not parked.
+        if self.key_for_all(event.group()).await?.is_none() {
+            return Ok(false);
+        }
+        let event = event.clone();
+        self.keep(move |tables| tables.follow(event, now)).await
+    }
+
+    async fn take(&self, group: &str, _now: u64) -> Result<Option<Key>, ParkingError> {
+        // No lease is needed, because only one worker can open the file.
+        let key = self.key_for_all(group).await?;
+        Ok(key.filter(|key| key.state == KeyState::Retry))
+    }
+
+    async fn finish(&self, group: &str, sequence: &str) -> Result<bool, ParkingError> {
+        let (group, sequence) = (group.to_owned(), sequence.to_owned());
+        self.write(move |tables| tables.finish(&group, &sequence))
+            .await
+    }
+
+    async fn acknowledged(&self, event: &Event) -> Result<(), ParkingError> {
+        let event = event.clone();
+        self.write(move |tables| tables.acknowledged(&event)).await
+    }
+
+    async fn fail_again(&self, parked: &ParkedEvent) -> Result<(), ParkingError> {
+        let parked = parked.clone();
+        self.write(move |tables| tables.fail_again(parked)).await
+    }
+
+    async fn done(&self, known_by: &str) -> Result<Vec<String>, ParkingError> {
+        Ok(self.get(PROGRESS, known_by).await?.unwrap_or_default())
+    }
+
+    async fn progress(&self, known_by: &str, done: &[String]) -> Result<(), ParkingError> {
+        let (known_by, done) = (known_by.to_owned(), done.to_vec());
+        self.write(move |tables| tables.progress(&known_by, &done))
+            .await
+    }
+
+    async fn forget(&self, known_by: &str) -> Result<(), ParkingError> {
+        let known_by = known_by.to_owned();
+        self.write(move |tables| tables.forget(&known_by)).await
+    }
+
+    async fn audit(&self, limit: usize) -> Result<Vec<Audit>, ParkingError> {
+        self.read(move |transaction| {
+            let audit = transaction.open_table(AUDIT)?;
+            let latest = audit.iter()?.rev().take(limit);
+            latest.map(|entry| json(entry?.1.value())).collect()
+        })
+        .await
+    }
+}

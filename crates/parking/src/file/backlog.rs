@@ -1,0 +1,293 @@
+//! Implements the backlog's store on the parking file.
+
+use std::collections::BTreeMap;
+use std::ops::Bound::{Excluded, Unbounded};
+
+use async_trait::async_trait;
+use hookgate_delivery::parking::backlog::record::{BacklogId, KeyRecord, PlacedEntry};
+use hookgate_delivery::parking::backlog::settings::ENABLED_BY_DEFAULT;
+use hookgate_delivery::parking::backlog::store::{
+    BacklogStore, BacklogWrite, KeyLookup, StoreOverview, placed, result_per_write,
+};
+use hookgate_delivery::parking::command::Change;
+use hookgate_delivery::parking::damaged::parked_or_placeholder;
+use hookgate_delivery::parking::{Key, ParkedEvent, ParkingError};
+use redb::{ReadOnlyTable, ReadTransaction, ReadableTable as _, TableDefinition, TableError};
+
+use super::FileParking;
+use super::backlog_tables::{
+    BACKLOG_DUE, BACKLOG_EVENTS, BACKLOG_KEYS, BACKLOG_OLDEST, BACKLOG_PARKED, BACKLOG_SETTINGS,
+    BACKLOG_TOTALS, BacklogTables,
+};
+use super::tables::{EVENTS, KEYS, PROGRESS, json};
+
+/// Opens a table. It is missing if a command reads a file that only an earlier release has written.
+pub(super) fn optional<K: redb::Key, V: redb::Value>(
+    transaction: &ReadTransaction,
+    table: TableDefinition<'_, K, V>,
+) -> Result<Option<ReadOnlyTable<K, V>>, ParkingError> {
+    match transaction.open_table(table) {
+        Err(TableError::TableDoesNotExist(_)) => Ok(None),
+        opened => Ok(Some(opened?)),
+    }
+}
+
+fn records(transaction: &ReadTransaction, key: &str) -> Result<Vec<KeyRecord>, ParkingError> {
+    let (mut records, Some(table)) = (Vec::new(), optional(transaction, BACKLOG_KEYS)?) else {
+        return Ok(Vec::new());
+    };
+    for row in table.range((key, "")..)? {
+        let (id, record) = row?;
+        if id.value().0 != key {
+            break;
+        }
+        records.push(json(record.value())?);
+    }
+    Ok(records)
+}
+
+fn lookup(
+    transaction: &ReadTransaction,
+    key: &str,
+    effect: &str,
+) -> Result<KeyLookup, ParkingError> {
+    let done = transaction.open_table(PROGRESS)?.get(effect)?;
+    Ok(KeyLookup {
+        may_be_parked: transaction.open_table(KEYS)?.get(key)?.is_some(),
+        records: records(transaction, key)?,
+        done: done.map_or(Ok(Vec::new()), |done| json(done.value()))?,
+    })
+}
+
+impl FileParking {
+    /// Returns the first rows of a destination in an index by time.
+    async fn earliest(
+        &self,
+        index: TableDefinition<'static, (&'static str, u64, &'static str), ()>,
+        destination: &str,
+        limit: usize,
+    ) -> Result<Vec<(u64, String)>, ParkingError> {
+        let name = destination.to_owned();
+        self.read(move |transaction| {
+            let rows = transaction
+                .open_table(index)?
+                .range((&*name, 0, "")..(&*name, u64::MAX, ""))?;
+            let rows = rows.take(limit).map(|row| {
+                let row = row?.0;
+                let (_, time, key) = row.value();
+                Ok((time, key.to_owned()))
+            });
+            rows.collect()
+        })
+        .await
+    }
+}
+
+#[async_trait]
+impl BacklogStore for FileParking {
+    fn is_shared(&self) -> bool {
+        false
+    }
+
+    async fn reclaim_space(&self) {
+        super::space::reclaim(self).await;
+    }
+
+    async fn lookup(&self, key: &str, effect: &str) -> Result<KeyLookup, ParkingError> {
+        // Every event needs this lookup, which is cheaper than switching to a blocking thread.
+        if let Some(found) = self
+            .file
+            .read_now(|transaction| lookup(transaction, key, effect))
+        {
+            return Ok(found);
+        }
+        let (key, effect) = (key.to_owned(), effect.to_owned());
+        self.read(move |transaction| lookup(transaction, &key, &effect))
+            .await
+    }
+
+    async fn records(&self, key: &str) -> Result<Vec<KeyRecord>, ParkingError> {
+        if let Some(found) = self.file.read_now(|transaction| records(transaction, key)) {
+            return Ok(found);
+        }
+        let key = key.to_owned();
+        self.read(move |transaction| records(transaction, &key))
+            .await
+    }
+
+    async fn entries(
+        &self,
+        id: &BacklogId,
+        from: &str,
+        limit: usize,
+    ) -> Result<Vec<PlacedEntry>, ParkingError> {
+        let (BacklogId { key, destination }, from) = (id.clone(), from.to_owned());
+        self.read(move |transaction| {
+            let (table, next) = (
+                transaction.open_table(BACKLOG_EVENTS)?,
+                format!("{destination}\0"),
+            );
+            let rows = table.range((&*key, &*destination, &*from)..(&*key, &*next, ""))?;
+            let entries = rows.take(limit).map(|row| {
+                let (at, bytes) = row?;
+                Ok(placed(&key, at.value().2, bytes.value()))
+            });
+            entries.collect()
+        })
+        .await
+    }
+
+    async fn write(&self, writes: Vec<BacklogWrite>) -> Vec<Result<bool, ParkingError>> {
+        let count = writes.len();
+        let applied = self.run(move |database| {
+            // The file will hold the only copy of a new entry. The loss of another write only repeats a delivery.
+            let adds_entry = writes
+                .iter()
+                .flat_map(|write| &write.change)
+                .any(|change| change.add.is_some());
+            if adds_entry {
+                database.expect_named()?;
+            }
+            database.transact_with(adds_entry, |transaction| {
+                BacklogTables::open(transaction)?.write(&writes)
+            })
+        });
+        result_per_write(applied.await, count)
+    }
+
+    async fn due(
+        &self,
+        destination: &str,
+        limit: usize,
+    ) -> Result<Vec<(u64, String)>, ParkingError> {
+        self.earliest(BACKLOG_DUE, destination, limit).await
+    }
+
+    async fn oldest(&self, destination: &str) -> Result<Option<u64>, ParkingError> {
+        let first = self.earliest(BACKLOG_OLDEST, destination, 1).await?.pop();
+        Ok(first.map(|(time, _)| time))
+    }
+
+    async fn parked(
+        &self,
+        after: &BacklogId,
+        limit: usize,
+    ) -> Result<Vec<KeyRecord>, ParkingError> {
+        let after = after.clone();
+        self.read(move |transaction| {
+            let (mut records, Some(index)) = (Vec::new(), optional(transaction, BACKLOG_PARKED)?)
+            else {
+                return Ok(Vec::new());
+            };
+            let (keys, after) = (
+                transaction.open_table(BACKLOG_KEYS)?,
+                (&*after.key, &*after.destination),
+            );
+            for row in index.range((Excluded(after), Unbounded))?.take(limit) {
+                if let Some(record) = keys.get(row?.0.value())? {
+                    records.push(json(record.value())?);
+                }
+            }
+            Ok(records)
+        })
+        .await
+    }
+
+    async fn overview(&self) -> Result<StoreOverview, ParkingError> {
+        self.read(|transaction| {
+            // No older worker can use the file at the same time.
+            let mut settings = BTreeMap::from([(ENABLED_BY_DEFAULT.to_owned(), true.to_string())]);
+            let mut totals = BTreeMap::new();
+            if let Some(table) = optional(transaction, BACKLOG_SETTINGS)? {
+                for row in table.iter()? {
+                    let (name, value) = row?;
+                    settings.insert(name.value().to_owned(), value.value().to_owned());
+                }
+                for row in transaction.open_table(BACKLOG_TOTALS)?.iter()? {
+                    let (total, events) = row?;
+                    let (destination, tenant) = total.value();
+                    totals.insert((destination.to_owned(), tenant.to_owned()), events.value());
+                }
+            }
+            let settings = Some(settings);
+            Ok(StoreOverview { settings, totals })
+        })
+        .await
+    }
+
+    async fn put_setting(&self, name: &str, value: &str) -> Result<(), ParkingError> {
+        let (name, value) = (name.to_owned(), value.to_owned());
+        self.run(move |database| {
+            database.expect_named()?;
+            database.transact(|transaction| {
+                BacklogTables::open(transaction)?
+                    .settings
+                    .insert(&*name, &*value)?;
+                Ok(())
+            })
+        })
+        .await
+    }
+
+    async fn remove_setting(&self, name: &str) -> Result<(), ParkingError> {
+        let name = name.to_owned();
+        self.run(move |database| {
+            database.expect_named()?;
+            database.transact(|transaction| {
+                BacklogTables::open(transaction)?.settings.remove(&*name)?;
+                Ok(())
+            })
+        })
+        .await
+    }
+
+    async fn key_for_all(&self, group: &str) -> Result<Option<Key>, ParkingError> {
+        self.get(KEYS, group).await
+    }
+
+    async fn keys_for_all(
+        &self,
+        after: Option<&str>,
+        limit: usize,
+    ) -> Result<Vec<(String, Key)>, ParkingError> {
+        let after = after.map(str::to_owned);
+        self.read(move |transaction| {
+            let keys = transaction.open_table(KEYS)?;
+            let from = after.as_deref().map_or(Unbounded, Excluded);
+            let page = keys
+                .range::<&str>((from, Unbounded))?
+                .take(limit)
+                .map(|entry| {
+                    let (group, key) = entry?;
+                    Ok((group.value().to_owned(), json(key.value())?))
+                });
+            page.collect()
+        })
+        .await
+    }
+
+    async fn events_for_all(
+        &self,
+        group: &str,
+        after: Option<&str>,
+        limit: usize,
+    ) -> Result<Vec<ParkedEvent>, ParkingError> {
+        let (group, after) = (group.to_owned(), after.unwrap_or_default().to_owned());
+        self.read(move |transaction| {
+            let (events, next_group) = (transaction.open_table(EVENTS)?, format!("{group}\0"));
+            let range = (Excluded((&*group, &*after)), Excluded((&*next_group, "")));
+            let page = events.range(range)?.take(limit);
+            page.map(|row| {
+                let (at, bytes) = row?;
+                Ok(parked_or_placeholder(&group, at.value().1, bytes.value()))
+            })
+            .collect()
+        })
+        .await
+    }
+
+    async fn change_for_all(&self, change: &Change) -> Result<(), ParkingError> {
+        let change = change.clone();
+        self.write(move |tables| tables.change(&change)).await
+    }
+}

@@ -1,0 +1,291 @@
+//! Manages the open database file. After an I/O error, redb rejects every call until the file is reopened, so a later
+//! call reopens it.
+
+use std::fs;
+use std::io::ErrorKind::{InvalidData, PermissionDenied, ReadOnlyFilesystem, UnexpectedEof};
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::{OnceLock, PoisonError, RwLock};
+use std::time::{Duration, Instant};
+
+use hookgate_delivery::parking::ParkingError;
+use redb::backends::InMemoryBackend;
+use redb::{
+    Builder, DatabaseError, ReadOnlyDatabase, ReadTransaction, ReadableDatabase, WriteTransaction,
+};
+
+use super::tables::Tables;
+
+/// The released log target.
+const LOG_TARGET: &str = "hookgate_consumer::parking::file::database";
+
+/// The name of the database file in the parking directory.
+pub const FILE: &str = "parking.redb";
+
+/// The file that marks a store's directory until a restore or a repair has finished.
+pub const UNFINISHED: &str = "UNFINISHED";
+
+/// The size of the page cache in bytes. The default in redb is 1 GiB.
+const CACHE: usize = 6 << 20;
+
+/// The minimum interval between attempts to reopen the file. Each attempt reads the whole file.
+const REOPEN_AFTER: Duration = Duration::from_secs(1);
+
+enum DatabaseHandle {
+    Writable(redb::Database),
+    ReadOnly(ReadOnlyDatabase),
+    Closed,
+}
+
+/// The database handle and its state since the file was last opened.
+struct OpenFile {
+    handle: DatabaseHandle,
+    at: Instant,
+    /// The first error since the file was opened. Later errors from redb only mention that an earlier error occurred.
+    failure: OnceLock<String>,
+}
+
+/// The parking database file. Every method except [`Self::read_now`] may block.
+pub(super) struct ParkingFile {
+    path: PathBuf,
+    inode: Option<u64>,
+    opening: RwLock<OpenFile>,
+}
+
+fn builder() -> Builder {
+    let mut builder = Builder::new();
+    builder
+        .set_check_integrity_on_open(true)
+        .set_cache_size(CACHE);
+    builder
+}
+
+impl OpenFile {
+    fn new(handle: DatabaseHandle) -> Self {
+        Self {
+            handle,
+            at: Instant::now(),
+            failure: OnceLock::new(),
+        }
+    }
+
+    fn begin_read(&self) -> Result<ReadTransaction, ParkingError> {
+        match &self.handle {
+            DatabaseHandle::Writable(database) => Ok(database.begin_read()?),
+            DatabaseHandle::ReadOnly(database) => Ok(database.begin_read()?),
+            DatabaseHandle::Closed => Err(ParkingError::Database("the file is closed".into())),
+        }
+    }
+
+    fn needs_reopening(&self) -> bool {
+        self.failure.get().is_some() && self.at.elapsed() >= REOPEN_AFTER
+    }
+}
+
+impl ParkingFile {
+    /// Opens the file and checks its integrity, or creates the file if it is missing.
+    pub fn open(directory: &Path) -> Result<Self, ParkingError> {
+        let unusable = |reason| ParkingError::Unusable {
+            path: directory.to_owned(),
+            reason,
+        };
+        if directory.join(UNFINISHED).exists() {
+            let reason =
+                "`hookgate restore` or `hookgate repair` has not finished, and must be run again";
+            return Err(unusable(std::io::Error::other(reason)));
+        }
+        hookgate_process::directory::create_private_directory(directory).map_err(unusable)?;
+        let path = directory.join(FILE);
+        let database = builder().create(&path).map_err(|error| match error {
+            DatabaseError::DatabaseAlreadyOpen => ParkingError::InUse(path.clone()),
+            DatabaseError::Storage(redb::StorageError::Corrupted(reason)) => {
+                ParkingError::Damaged(reason)
+            }
+            DatabaseError::Storage(redb::StorageError::Io(reason))
+                if matches!(reason.kind(), PermissionDenied | ReadOnlyFilesystem) =>
+            {
+                let path = path.clone();
+                ParkingError::Unusable { path, reason }
+            }
+            DatabaseError::Storage(redb::StorageError::Io(reason))
+                if matches!(reason.kind(), InvalidData | UnexpectedEof) =>
+            {
+                ParkingError::Damaged(reason.to_string())
+            }
+            DatabaseError::UpgradeRequired(_) => {
+                ParkingError::Damaged("its header is invalid".into())
+            }
+            other => ParkingError::Database(other.to_string()),
+        })?;
+        // Sync the directory, because a new file survives a power failure only if its directory entry does.
+        let synced = fs::File::open(directory.join(".")).and_then(|directory| directory.sync_all());
+        synced
+            .and_then(|()| Self::with(path, DatabaseHandle::Writable(database)))
+            .map_err(unusable)
+    }
+
+    /// Returns an empty in-memory database if the file is missing, and otherwise `None`. The in-memory database always
+    /// fails [`Self::expect_named`], so no event can be parked in it.
+    pub fn in_place_of_missing(directory: &Path) -> Result<Option<Self>, ParkingError> {
+        let path = directory.join(FILE);
+        if path.try_exists().unwrap_or(true) {
+            return Ok(None);
+        }
+        let database = builder().create_with_backend(InMemoryBackend::new())?;
+        Ok(Some(Self {
+            path,
+            inode: None,
+            opening: RwLock::new(OpenFile::new(DatabaseHandle::Writable(database))),
+        }))
+    }
+
+    /// Opens the file read-only, without an integrity check. Returns `None` if the file is missing, is in use or needs
+    /// repair. If a page is corrupt, redb may panic here or in any later read.
+    pub fn open_read_only(directory: &Path) -> Option<Self> {
+        let path = directory.join(FILE);
+        let database = std::panic::catch_unwind(|| builder().open_read_only(&path))
+            .ok()?
+            .ok()?;
+        Self::with(path, DatabaseHandle::ReadOnly(database)).ok()
+    }
+
+    fn with(path: PathBuf, handle: DatabaseHandle) -> std::io::Result<Self> {
+        Ok(Self {
+            inode: Some(path.metadata()?.ino()),
+            path,
+            opening: RwLock::new(OpenFile::new(handle)),
+        })
+    }
+
+    /// Fails if the file was removed or replaced. Data written to an unlinked file would be lost when this process
+    /// exits.
+    pub fn expect_named(&self) -> Result<(), ParkingError> {
+        match self.path.metadata() {
+            Ok(file) if Some(file.ino()) == self.inode => Ok(()),
+            _ => Err(ParkingError::Gone(self.path.clone())),
+        }
+    }
+
+    /// Reads without waiting for a lock. Returns `None` if that is not possible or the read fails.
+    pub fn read_now<T>(
+        &self,
+        read: impl FnOnce(&ReadTransaction) -> Result<T, ParkingError>,
+    ) -> Option<T> {
+        let opening = self.opening.try_read().ok()?;
+        if opening.failure.get().is_some() || !matches!(opening.handle, DatabaseHandle::Writable(_))
+        {
+            return None;
+        }
+        read(&opening.begin_read().ok()?).ok()
+    }
+
+    pub fn read<T>(
+        &self,
+        read: impl FnOnce(&ReadTransaction) -> Result<T, ParkingError>,
+    ) -> Result<T, ParkingError> {
+        self.call(|opening| read(&opening.begin_read()?))
+    }
+
+    /// Begins a read transaction that holds no lock. Its reads fail if the file is reopened.
+    pub fn snapshot(&self) -> Result<ReadTransaction, ParkingError> {
+        self.call(OpenFile::begin_read)
+    }
+
+    /// Changes the tables of parked keys in one durable transaction.
+    pub fn write<T>(
+        &self,
+        change: impl FnOnce(&mut Tables<'_>) -> Result<T, ParkingError>,
+    ) -> Result<T, ParkingError> {
+        self.transact(|transaction| change(&mut Tables::open(transaction)?))
+    }
+
+    /// Runs one durable transaction that damage cannot roll back.
+    pub fn transact<T>(
+        &self,
+        change: impl FnOnce(&WriteTransaction) -> Result<T, ParkingError>,
+    ) -> Result<T, ParkingError> {
+        self.transact_with(true, change)
+    }
+
+    /// Runs one durable transaction. After a kill, redb treats damage to the last commit as a torn write, and silently uses the
+    /// previous commit. `prevents_rollback` adds an empty commit, so that both have the change. A two-phase commit would cost the
+    /// same second sync, and still depend on one bit of the header that has no checksum.
+    pub fn transact_with<T>(
+        &self,
+        prevents_rollback: bool,
+        change: impl FnOnce(&WriteTransaction) -> Result<T, ParkingError>,
+    ) -> Result<T, ParkingError> {
+        self.call(|opening| {
+            let DatabaseHandle::Writable(database) = &opening.handle else {
+                return Err(ParkingError::Database(
+                    "the file is not open for writing".into(),
+                ));
+            };
+            let transaction = database.begin_write()?;
+            let result = change(&transaction)?;
+            transaction.commit()?;
+            if prevents_rollback {
+                database.begin_write()?.commit()?;
+            }
+            Ok(result)
+        })
+    }
+
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// Shortens the file as far as possible, while other calls wait. Returns false if a snapshot prevents that.
+    pub fn compact(&self) -> Result<bool, ParkingError> {
+        let mut opening = self.opening.write().unwrap_or_else(PoisonError::into_inner);
+        let DatabaseHandle::Writable(database) = &mut opening.handle else {
+            return Ok(false);
+        };
+        match database.compact() {
+            Err(redb::CompactionError::Storage(error)) => {
+                opening.failure.get_or_init(|| error.to_string());
+                Err(error.into())
+            }
+            result => Ok(result.is_ok()),
+        }
+    }
+
+    fn call<T>(
+        &self,
+        call: impl FnOnce(&OpenFile) -> Result<T, ParkingError>,
+    ) -> Result<T, ParkingError> {
+        let current = || self.opening.read().unwrap_or_else(PoisonError::into_inner);
+        if current().needs_reopening() {
+            self.reopen();
+        }
+        let opening = current();
+        // A failed commit may still have reached the disk, so reads cannot be trusted either until the file is
+        // reopened.
+        if let Some(failure) = opening.failure.get() {
+            return Err(ParkingError::Database(failure.clone()));
+        }
+        call(&opening).inspect_err(|error| {
+            if let ParkingError::Database(failure) = error {
+                opening.failure.get_or_init(|| failure.clone());
+            }
+        })
+    }
+
+    fn reopen(&self) {
+        let mut opening = self.opening.write().unwrap_or_else(PoisonError::into_inner);
+        if !opening.needs_reopening() {
+            return;
+        }
+        opening.handle = DatabaseHandle::Closed;
+        // Never create the file here. With an empty store, new events would overtake the parked events of their keys.
+        match builder().open(&self.path) {
+            Ok(database) => {
+                *opening = OpenFile::new(DatabaseHandle::Writable(database));
+                tracing::warn!(target: LOG_TARGET, "the parking database is open again");
+            }
+            Err(error) => {
+                (opening.at, opening.failure) = (Instant::now(), error.to_string().into());
+            }
+        }
+    }
+}

@@ -1,0 +1,53 @@
+//! The queries for the identity of a parking file.
+
+use hookgate_delivery::parking::ParkingError;
+use redb::ReadableTable as _;
+
+use super::FileParking;
+use super::backlog::optional;
+use super::backlog_tables::{BACKLOG_EVENTS, BACKLOG_SETTINGS};
+use super::tables::EVENTS;
+
+impl FileParking {
+    pub(crate) async fn setting_or_insert(
+        &self,
+        name: &str,
+        value: &str,
+    ) -> Result<String, ParkingError> {
+        let name = name.to_owned();
+        let value = value.to_owned();
+        self.run(move |database| {
+            database.expect_named()?;
+            database.transact(|transaction| {
+                let mut settings = transaction.open_table(BACKLOG_SETTINGS)?;
+                if let Some(stored) = settings.get(&*name)? {
+                    return Ok(stored.value().to_owned());
+                }
+                settings.insert(&*name, &*value)?;
+                Ok(value)
+            })
+        })
+        .await
+    }
+
+    pub(crate) async fn last_position(&self) -> Result<Option<String>, ParkingError> {
+        self.read(|transaction| {
+            let mut last: Option<String> = None;
+            let mut include = |position: &str| {
+                if last.as_deref() < Some(position) {
+                    last = Some(position.to_owned());
+                }
+            };
+            for row in transaction.open_table(EVENTS)?.iter()? {
+                include(row?.0.value().1);
+            }
+            if let Some(entries) = optional(transaction, BACKLOG_EVENTS)? {
+                for row in entries.iter()? {
+                    include(row?.0.value().2);
+                }
+            }
+            Ok(last)
+        })
+        .await
+    }
+}

@@ -1,0 +1,114 @@
+//! Returns the unused space of the parking file to the file system.
+//!
+//! redb reuses free pages, but shortens its file only by compaction, during which all other calls wait.
+
+use std::os::unix::fs::MetadataExt as _;
+use std::time::Duration;
+
+use hookgate_delivery::parking::ParkingError;
+use redb::{ReadTransaction, ReadableTableMetadata as _};
+use tokio::time::{Instant, sleep};
+
+use super::FileParking;
+use super::backlog_tables::BACKLOG_EVENTS;
+use super::database::ParkingFile;
+use super::tables::EVENTS;
+
+const INTERVAL: Duration = Duration::from_secs(2);
+
+/// Measuring reads the whole file. It is repeated after this multiple of its duration, or once half of the events are gone.
+const PAUSE_FACTOR: u32 = 100;
+
+/// The minimum number of bytes that a compaction must free.
+const MIN_GAIN: u64 = 1 << 20;
+
+/// Sizes in bytes.
+#[derive(Clone, Copy)]
+struct FileUsage {
+    used: u64,
+    unused: u64,
+    free_on_disk: u64,
+}
+
+impl FileUsage {
+    /// A compaction takes time in proportion to the used space, so it waits for the end of a drain unless the disk is short.
+    fn needs_compaction(self, is_draining: bool) -> bool {
+        if self.free_on_disk < self.unused.saturating_mul(2) {
+            self.unused >= MIN_GAIN.max(self.used / 8)
+        } else {
+            self.unused >= MIN_GAIN.max(self.used) && !is_draining
+        }
+    }
+}
+
+fn count_events(transaction: &ReadTransaction) -> Result<u64, ParkingError> {
+    Ok(transaction.open_table(EVENTS)?.len()? + transaction.open_table(BACKLOG_EVENTS)?.len()?)
+}
+
+fn used_bytes(transaction: &ReadTransaction) -> Result<u64, ParkingError> {
+    let mut used = 0;
+    for table in transaction.list_tables()? {
+        let stats = transaction.open_untyped_table(table)?.stats()?;
+        used += stats.stored_bytes() + stats.metadata_bytes() + stats.fragmented_bytes();
+    }
+    Ok(used)
+}
+
+/// Returns false if a backup has prevented the compaction.
+fn compact_if_needed(file: &ParkingFile, is_draining: bool) -> Result<bool, ParkingError> {
+    let (Ok(metadata), Ok(disk)) = (file.path().metadata(), rustix::fs::statvfs(file.path()))
+    else {
+        return Ok(true);
+    };
+    let used = file.read(used_bytes)?;
+    let usage = FileUsage {
+        used,
+        // The file is sparse, so its length says too little.
+        unused: (metadata.blocks() * 512).saturating_sub(used),
+        free_on_disk: disk.f_bavail.saturating_mul(disk.f_frsize),
+    };
+    if usage.needs_compaction(is_draining) {
+        file.compact()
+    } else {
+        Ok(true)
+    }
+}
+
+/// Compacts the file whenever that is worthwhile. Never returns.
+pub(super) async fn reclaim(parking: &FileParking) {
+    let mut previous_count = 0;
+    let mut measured_count = 0;
+    let mut settled_at_write = None;
+    let mut next_measurement = Instant::now();
+    loop {
+        sleep(INTERVAL).await;
+        let last_write = parking
+            .file
+            .path()
+            .metadata()
+            .and_then(|file| file.modified())
+            .ok();
+        if last_write == settled_at_write {
+            continue;
+        }
+        let Ok(count) = parking.read(count_events).await else {
+            continue;
+        };
+        let is_draining = count < std::mem::replace(&mut previous_count, count) && count > 0;
+        let began = Instant::now();
+        if began < next_measurement && count * 2 >= measured_count {
+            continue;
+        }
+        match parking
+            .run(move |file| compact_if_needed(file, is_draining))
+            .await
+        {
+            Ok(is_done) => settled_at_write = last_write.filter(|_| is_done && !is_draining),
+            Err(error) => {
+                tracing::warn!(target: "hookgate_consumer::work", %error, "the parking file could not be compacted");
+            }
+        }
+        measured_count = count;
+        next_measurement = Instant::now() + began.elapsed() * PAUSE_FACTOR;
+    }
+}

@@ -1,0 +1,40 @@
+//! Damages stored events for tests.
+
+#![allow(
+    clippy::unwrap_used,
+    clippy::missing_panics_doc,
+    reason = "only tests use this module"
+)]
+
+use redb::{ReadableTable as _, TableDefinition};
+
+use super::FileParking;
+use super::backlog_tables::BACKLOG_EVENTS;
+use super::tables::EVENTS;
+
+impl FileParking {
+    /// Changes a bit in the last byte of `text`, in each event that contains it.
+    #[doc(hidden)]
+    pub fn damage(&self, text: &str) {
+        self.damage_table(EVENTS, text);
+        self.damage_table(BACKLOG_EVENTS, text);
+    }
+
+    fn damage_table<K: redb::Key>(&self, table: TableDefinition<'_, K, &'static [u8]>, text: &str) {
+        let before = self.snapshot().unwrap().open_table(table).unwrap();
+        let changed = self.file.transact(|transaction| {
+            for row in before.iter()? {
+                let (key, value) = row?;
+                let mut bytes = value.value().to_vec();
+                if let Some(start) = str::from_utf8(&bytes).unwrap().find(text) {
+                    bytes[start + text.len() - 1] ^= 1;
+                    transaction
+                        .open_table(table)?
+                        .insert(key.value(), &*bytes)?;
+                }
+            }
+            Ok(())
+        });
+        changed.unwrap();
+    }
+}

@@ -1,0 +1,155 @@
+//! A parking store's id, and its record of the stores that it belongs to.
+//!
+//! The values are backlog settings, which every release copies in a backup, and ignores unless it knows their names.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use hookgate_delivery::parking::ParkingError;
+use hookgate_delivery::parking::backlog::settings::STORE_ID;
+
+use crate::any::AnyParking;
+
+const QUEUE: &str = "identity:queue";
+const PROGRESS: &str = "identity:progress";
+/// The setting that records the control store.
+pub const CONTROL: &str = "identity:control";
+
+/// The prefix of one setting for each queue that is reached with the SQS protocol.
+const QUEUE_URL: &str = "identity:url:";
+
+/// The time between attempts to record the queues in an unreachable store.
+const RETRY: Duration = Duration::from_secs(10);
+
+/// The identity of a parking store. All fields are empty in a new store, and in one of an earlier release.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ParkingIdentity {
+    /// The store's random id.
+    pub id: Option<String>,
+    /// The id of its embedded queue.
+    pub queue: Option<String>,
+    /// The URLs of its other queues.
+    pub urls: BTreeSet<String>,
+    /// The id of its control store.
+    pub control: Option<String>,
+    /// A counter that the embedded queue records too. It is lower in an older copy of this store.
+    pub generation: u64,
+    /// The embedded queue's last sequence number when `generation` was written.
+    pub sequence: u64,
+}
+
+impl AnyParking {
+    /// Reads the identity, which is empty if the table or schema does not exist.
+    pub async fn identity(&self) -> Result<ParkingIdentity, ParkingError> {
+        let mut settings = match self.backlog_store().overview().await {
+            Err(error) if error.is_missing_store() => return Ok(ParkingIdentity::default()),
+            overview => overview?.settings.unwrap_or_default(),
+        };
+        let (generation, sequence) = settings
+            .get(PROGRESS)
+            .and_then(|text| serde_json::from_str(text).ok())
+            .unwrap_or_default();
+        let url = |name: &String| Some(name.strip_prefix(QUEUE_URL)?.to_owned());
+        Ok(ParkingIdentity {
+            id: settings.remove(STORE_ID),
+            queue: settings.remove(QUEUE),
+            control: settings.remove(CONTROL),
+            urls: settings.keys().filter_map(url).collect(),
+            generation,
+            sequence,
+        })
+    }
+
+    /// Writes a setting unless it exists, and returns the stored value. Concurrent callers get the same result.
+    pub(crate) async fn setting_or_insert(
+        &self,
+        name: &str,
+        value: &str,
+    ) -> Result<String, ParkingError> {
+        match self {
+            Self::File(store) => store.setting_or_insert(name, value).await,
+            Self::Table(store) => Box::pin(store.setting_or_insert(name, value)).await,
+            Self::Database(store) => Box::pin(store.setting_or_insert(name, value)).await,
+        }
+    }
+
+    /// Returns the store's id, which becomes `known` or else a new one if the store has none.
+    pub async fn assign_id(&self, known: Option<String>) -> Result<String, ParkingError> {
+        let id = known.unwrap_or_else(|| uuid::Uuid::new_v4().to_string());
+        self.setting_or_insert(STORE_ID, &id).await
+    }
+
+    /// Records the queue's id unless one is recorded already. Returns the recorded id.
+    pub async fn adopt_queue(&self, id: &str) -> Result<String, ParkingError> {
+        self.setting_or_insert(QUEUE, id).await
+    }
+
+    /// Replaces the recorded id of the queue.
+    pub async fn set_queue(&self, id: &str) -> Result<(), ParkingError> {
+        self.backlog_store().put_setting(QUEUE, id).await
+    }
+
+    /// Records the queue's generation and sequence number.
+    pub async fn set_generation(&self, generation: u64, sequence: u64) -> Result<(), ParkingError> {
+        let value = serde_json::to_string(&(generation, sequence))?;
+        self.backlog_store().put_setting(PROGRESS, &value).await
+    }
+
+    /// Returns the position that sorts last among those of all stored events, or `None` without events.
+    pub async fn last_position(&self) -> Result<Option<String>, ParkingError> {
+        match self {
+            Self::File(store) => store.last_position().await,
+            Self::Table(store) => Box::pin(store.last_position()).await,
+            Self::Database(store) => Box::pin(store.last_position()).await,
+        }
+    }
+
+    /// Records a worker's queues as soon as the store is reachable. Returns [`ParkingIdentity::changed_queue`].
+    pub async fn record_urls(&self, urls: &[String]) -> Option<String> {
+        loop {
+            match self.try_record_urls(urls).await {
+                Ok(found) => return found.changed_queue(urls),
+                // The worker reports a failing store.
+                Err(_) => tokio::time::sleep(RETRY).await,
+            }
+        }
+    }
+
+    async fn try_record_urls(&self, urls: &[String]) -> Result<ParkingIdentity, ParkingError> {
+        let found = self.identity().await?;
+        if found.id.is_none() {
+            self.assign_id(None).await?;
+            if !matches!(self, Self::File(_)) {
+                tracing::warn!(
+                    target: "hookgate_consumer::worker",
+                    "the parking store had no id, so it is new, was emptied, or comes from release 0.3.0\n\
+                     hint: unless this is the first start or an upgrade, its backlogs, parked events and pauses are \
+                     lost; check [parking], or restore it from the database's backup"
+                );
+            }
+        }
+        let store = self.backlog_store();
+        for url in urls.iter().filter(|url| !found.urls.contains(*url)) {
+            store
+                .put_setting(&format!("{QUEUE_URL}{url}"), "true")
+                .await?;
+        }
+        Ok(found)
+    }
+}
+
+impl ParkingIdentity {
+    /// Returns a warning if the store has recorded only other queues than these. One queue can have several URLs, so this
+    /// is never an error.
+    pub fn changed_queue(&self, urls: &[String]) -> Option<String> {
+        if urls.iter().any(|url| self.urls.contains(url)) {
+            return None;
+        }
+        Some(format!(
+            "the parking store was used with the queue {}, and not yet with {}\n\
+             hint: unless the queue has moved, give it a parking store of its own, or events can be reordered",
+            self.urls.first()?,
+            urls.first()?
+        ))
+    }
+}

@@ -1,0 +1,312 @@
+//! A parking store in PostgreSQL, which any number of workers can share. The migrations create its tables.
+//!
+//! Each change is one transaction that first locks the key's row, so a key is unparked exactly when its last event is
+//! removed.
+
+mod backlog;
+mod identity;
+mod lookup;
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
+use hookgate_delivery::event::Event;
+use hookgate_delivery::parking::backlog::store::BacklogStore as _;
+use hookgate_delivery::parking::command::{Audit, Change};
+use hookgate_delivery::parking::{
+    FINISHED, Key, KeyState, MAX_LEASE_AHEAD, NEXT_PLACE, ParkedEvent, Parking, ParkingError,
+    checksum, lease_duration,
+};
+use hookgate_delivery::{failpoint, parked_in_backlog};
+use hookgate_postgres::session::{Parameter, Session};
+use hookgate_postgres::{Database, DatabaseSettings};
+use tokio_postgres::Row;
+
+const TABLES: [&str; 4] = [
+    "parked_keys",
+    "parked_events",
+    "parking_progress",
+    "parking_audit",
+];
+
+/// A parking store in a PostgreSQL database.
+#[derive(Clone)]
+pub struct PostgresParking {
+    database: Database,
+    /// A random id that identifies this worker as the holder of a retry lease.
+    worker: String,
+    /// Whether the schema is known to have the backlog's tables.
+    has_backlog: Arc<AtomicBool>,
+    lookups: Arc<lookup::LookupBatcher>,
+}
+
+impl PostgresParking {
+    /// Creates the store without connecting to the database.
+    pub fn new(settings: DatabaseSettings) -> Self {
+        Self {
+            database: Database::new(settings),
+            worker: format!("{:032x}", fastrand::u128(..)),
+            has_backlog: Arc::default(),
+            lookups: Arc::default(),
+        }
+    }
+
+    /// Checks the schema version and the role's privileges.
+    pub async fn check(&self) -> Result<(), ParkingError> {
+        self.database.check(&TABLES).await?;
+        if self.has_backlog().await? {
+            self.database.check(&backlog::TABLES).await?;
+        }
+        Ok(())
+    }
+
+    async fn read(&self, sql: &str, with: &[&dyn Parameter]) -> Result<Vec<Row>, ParkingError> {
+        let session = Session::open(&self.database).await?;
+        let rows = session.rows(sql, with).await?;
+        Ok(session.close(rows)?)
+    }
+
+    async fn begin(&self) -> Result<Session<'_>, ParkingError> {
+        Ok(Session::begin(&self.database).await?)
+    }
+}
+
+fn number(value: impl TryInto<i64>) -> i64 {
+    value.try_into().unwrap_or(i64::MAX)
+}
+
+fn key(row: &Row) -> Result<Key, ParkingError> {
+    Ok(Key {
+        state: match row.try_get("is_retried")? {
+            true => KeyState::Retry,
+            false => KeyState::Parked,
+        },
+        since: row.try_get::<_, i64>("since")?.unsigned_abs(),
+        rate: u32::try_from(row.try_get::<_, i64>("rate")?).unwrap_or(u32::MAX),
+        shares_rate: row.try_get("shares_rate")?,
+        events: row.try_get::<_, i64>("events")?.unsigned_abs(),
+    })
+}
+
+/// Locks a key's row. Returns `false` if the key is not parked.
+async fn lock(session: &Session<'_>, group: &str) -> Result<bool, ParkingError> {
+    let lock = "SELECT FROM {schema}.parked_keys WHERE key = $1 FOR UPDATE";
+    Ok(session.any(lock, &[&group]).await?)
+}
+
+/// Returns the position for an event, skipping positions occupied by other events, and whether the event is already
+/// stored there.
+async fn find_position(
+    session: &Session<'_>,
+    event: &Event,
+) -> Result<(String, bool), ParkingError> {
+    let at = "SELECT effect FROM {schema}.parked_events WHERE key = $1 AND sequence = $2";
+    let mut sequence = event.sequence.clone();
+    loop {
+        match session.rows(at, &[&event.group(), &sequence]).await?.pop() {
+            Some(row) if row.try_get::<_, &str>(0)? != event.known_by() => {
+                sequence.push(NEXT_PLACE);
+            }
+            stored => return Ok((sequence, stored.is_some())),
+        }
+    }
+}
+
+/// Stores an event and increments its key's event count. The key must be locked. Returns `false` if the event is
+/// already stored.
+async fn add(session: &Session<'_>, mut parked: ParkedEvent) -> Result<bool, ParkingError> {
+    let (sequence, false) = find_position(session, &parked.event).await? else {
+        return Ok(false);
+    };
+    parked.event.sequence = sequence;
+    // Keep the event's progress record, because a retry may have changed it since it was read.
+    let add = "
+            WITH added AS (INSERT INTO {schema}.parked_events VALUES ($1, $2, $3, $4, $5::json))
+            UPDATE {schema}.parked_keys SET events = events + 1 WHERE key = $1";
+    let (event, record) = (&parked.event, checksum::encode(&parked, None)?);
+    let (group, effect) = (event.group(), event.known_by());
+    session
+        .rows(
+            add,
+            &[
+                &group,
+                &event.sequence,
+                &effect,
+                &parked.acknowledged,
+                &record,
+            ],
+        )
+        .await?;
+    failpoint::here(failpoint::BEFORE_PARK);
+    Ok(true)
+}
+
+/// Removes an event, and removes its key if no events remain. Returns whether the key is now unparked.
+async fn finish(session: &Session<'_>, group: &str, sequence: &str) -> Result<bool, ParkingError> {
+    if !lock(session, group).await? {
+        return Ok(true);
+    }
+    let remove = "
+            DELETE FROM {schema}.parked_events WHERE key = $1 AND sequence = $2 RETURNING effect, acknowledged";
+    let Some(removed) = session.rows(remove, &[&group, &sequence]).await?.pop() else {
+        return Ok(false);
+    };
+    let effect = removed.try_get(0)?;
+    match removed.try_get(1)? {
+        true => delete_progress(session, effect).await?,
+        false => write_progress(session, effect, &[FINISHED.to_owned()]).await?,
+    }
+    let count = "UPDATE {schema}.parked_keys SET events = events - 1 WHERE key = $1 AND events > 1 RETURNING 1";
+    if session.any(count, &[&group]).await? {
+        return Ok(false);
+    }
+    let unpark = "DELETE FROM {schema}.parked_keys WHERE key = $1 RETURNING 1";
+    Ok(session.any(unpark, &[&group]).await?)
+}
+
+async fn read_progress(session: &Session<'_>, known_by: &str) -> Result<Vec<String>, ParkingError> {
+    let done = "SELECT done FROM {schema}.parking_progress WHERE effect = $1";
+    let row = session.rows(done, &[&known_by]).await?.pop();
+    Ok(row.map_or(Ok(Vec::new()), |row| row.try_get(0))?)
+}
+
+async fn write_progress(
+    session: &Session<'_>,
+    known_by: &str,
+    done: &[String],
+) -> Result<(), ParkingError> {
+    let note = "
+            INSERT INTO {schema}.parking_progress VALUES ($1, $2) ON CONFLICT (effect) DO UPDATE SET done = $2";
+    Ok(session.rows(note, &[&known_by, &done]).await.map(drop)?)
+}
+
+async fn delete_progress(session: &Session<'_>, known_by: &str) -> Result<(), ParkingError> {
+    let forget = "DELETE FROM {schema}.parking_progress WHERE effect = $1";
+    Ok(session.rows(forget, &[&known_by]).await.map(drop)?)
+}
+
+impl Parking for PostgresParking {
+    parked_in_backlog!();
+
+    async fn park(&self, parked: &ParkedEvent, now: u64) -> Result<(), ParkingError> {
+        let (session, group) = (self.begin().await?, parked.event.group());
+        // If the key already exists, the no-op update locks its row.
+        let key = "
+            INSERT INTO {schema}.parked_keys (key, since) VALUES ($1, $2) ON CONFLICT (key) DO UPDATE SET key = $1";
+        session.rows(key, &[&group, &number(now)]).await?;
+        if add(&session, parked.clone()).await? {
+            let stop =
+                "UPDATE {schema}.parked_keys SET is_retried = false, rate = 0 WHERE key = $1";
+            session.rows(stop, &[&group]).await?;
+        }
+        Ok(session.commit(()).await?)
+    }
+
+    async fn follow(&self, event: &Event, now: u64) -> Result<bool, ParkingError> {
+        // Most keys are not parked.
+        if self.key_for_all(event.group()).await?.is_none() {
+            return Ok(false);
+        }
+        let session = self.begin().await?;
+        let is_parked = lock(&session, event.group()).await?;
+        if is_parked {
+            let parked = ParkedEvent {
+                event: event.clone(),
+                parked_at: now,
+                failed: None,
+                done: read_progress(&session, event.known_by()).await?,
+                acknowledged: false,
+            };
+            add(&session, parked).await?;
+        }
+        Ok(session.commit(is_parked).await?)
+    }
+
+    async fn take(&self, group: &str, now: u64) -> Result<Option<Key>, ParkingError> {
+        let take = "
+            UPDATE {schema}.parked_keys SET taken_by = $2, taken_until = $3 + $4
+            WHERE key = $1 AND is_retried AND (taken_by IS NULL OR taken_by = $2 OR taken_until < $3 OR taken_until > $5) RETURNING *";
+        let latest = number(now + MAX_LEASE_AHEAD);
+        let (session, now, lasts) = (
+            self.begin().await?,
+            number(now),
+            number(lease_duration().as_millis()),
+        );
+        let taken = session
+            .rows(take, &[&group, &self.worker, &now, &lasts, &latest])
+            .await?;
+        session.commit(taken).await?.first().map(key).transpose()
+    }
+
+    async fn finish(&self, group: &str, sequence: &str) -> Result<bool, ParkingError> {
+        let session = self.begin().await?;
+        let is_unparked = finish(&session, group, sequence).await?;
+        Ok(session.commit(is_unparked).await?)
+    }
+
+    async fn acknowledged(&self, event: &Event) -> Result<(), ParkingError> {
+        let (session, group) = (self.begin().await?, event.group());
+        lock(&session, group).await?;
+        if let (sequence, true) = find_position(&session, event).await? {
+            let note = "UPDATE {schema}.parked_events SET acknowledged = true WHERE key = $1 AND sequence = $2";
+            session.rows(note, &[&group, &sequence]).await?;
+        } else {
+            // The event was removed in the meantime, so its progress record is no longer needed.
+            delete_progress(&session, event.known_by()).await?;
+        }
+        Ok(session.commit(()).await?)
+    }
+
+    async fn fail_again(&self, parked: &ParkedEvent) -> Result<(), ParkingError> {
+        let (event, record) = (&parked.event, checksum::encode(parked, None)?);
+        let (session, group) = (self.begin().await?, event.group());
+        lock(&session, group).await?;
+        let note = "
+            UPDATE {schema}.parked_events SET record = $3::json WHERE key = $1 AND sequence = $2 RETURNING 1";
+        // A placeholder must not replace what is left of its event.
+        let is_stored = if event.is_damaged() {
+            let find = "SELECT FROM {schema}.parked_events WHERE key = $1 AND sequence = $2";
+            session.any(find, &[&group, &event.sequence]).await?
+        } else {
+            session
+                .any(note, &[&group, &event.sequence, &record])
+                .await?
+        };
+        if is_stored {
+            let stop = "
+                UPDATE {schema}.parked_keys SET is_retried = false, taken_by = NULL
+                WHERE key = $1 AND NOT EXISTS (SELECT FROM {schema}.parked_events WHERE key = $1 AND sequence < $2)";
+            session.rows(stop, &[&group, &event.sequence]).await?;
+            delete_progress(&session, event.known_by()).await?;
+        }
+        Ok(session.commit(()).await?)
+    }
+
+    async fn done(&self, known_by: &str) -> Result<Vec<String>, ParkingError> {
+        let session = Session::open(&self.database).await?;
+        let done = read_progress(&session, known_by).await?;
+        Ok(session.close(done)?)
+    }
+
+    async fn progress(&self, known_by: &str, done: &[String]) -> Result<(), ParkingError> {
+        let session = self.begin().await?;
+        write_progress(&session, known_by, done).await?;
+        Ok(session.commit(()).await?)
+    }
+
+    async fn forget(&self, known_by: &str) -> Result<(), ParkingError> {
+        let session = self.begin().await?;
+        delete_progress(&session, known_by).await?;
+        Ok(session.commit(()).await?)
+    }
+
+    async fn audit(&self, limit: usize) -> Result<Vec<Audit>, ParkingError> {
+        let latest =
+            "SELECT record::text FROM {schema}.parking_audit ORDER BY number DESC LIMIT $1";
+        let latest = self.read(latest, &[&number(limit)]).await?;
+        let latest = latest
+            .iter()
+            .map(|row| Ok(serde_json::from_str(row.try_get(0)?)?));
+        latest.collect()
+    }
+}

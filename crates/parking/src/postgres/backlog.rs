@@ -1,0 +1,449 @@
+//! Implements the backlog's store in PostgreSQL.
+//!
+//! A batch of writes is one transaction. It first takes an advisory lock for each destination, in a fixed order, so the
+//! versions that it then reads cannot change, and batches cannot deadlock.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::atomic::Ordering::Relaxed;
+
+use async_trait::async_trait;
+use hookgate_delivery::outcome::Failure;
+use hookgate_delivery::parking::backlog::record::{BacklogId, KeyRecord, PlacedEntry};
+use hookgate_delivery::parking::backlog::store::{
+    BacklogStore, BacklogWrite, KeyChange, KeyLookup, StoreOverview, placed, result_per_write,
+};
+use hookgate_delivery::parking::command::Change;
+use hookgate_delivery::parking::damaged::parked_or_placeholder;
+use hookgate_delivery::parking::{Key, KeyState, ParkedEvent, ParkingError};
+use hookgate_delivery::program;
+use hookgate_postgres::session::{Parameter, Session};
+use tokio_postgres::Row;
+
+use super::{PostgresParking, finish, key, number};
+
+pub(super) const TABLES: [&str; 4] = [
+    "backlog_keys",
+    "backlog_events",
+    "backlog_totals",
+    "backlog_settings",
+];
+
+const HAS_TABLES: &str = "SELECT to_regclass('{schema}.backlog_keys') IS NOT NULL";
+
+/// The first key of the locks is `back` in ASCII.
+const LOCK: &str = "
+    SELECT pg_advisory_xact_lock(1650549611, number)
+    FROM (SELECT DISTINCT hashtext('{schema}' || name) AS number FROM unnest($1) name ORDER BY 1) sorted";
+
+const VERSIONS: &str = "
+    SELECT key, destination, version FROM {schema}.backlog_keys
+    WHERE (key, destination) IN (SELECT * FROM unnest($1, $2))";
+
+const REPLACE_KEYS: &str = "
+    WITH changed AS (SELECT * FROM unnest($1, $2, $3, $4, $5, $6) AS c (key, destination, version, due, oldest, record)),
+    removed AS (
+        DELETE FROM {schema}.backlog_keys
+        WHERE (key, destination) IN (SELECT key, destination FROM changed WHERE record IS NULL)
+    )
+    INSERT INTO {schema}.backlog_keys SELECT * FROM changed WHERE record IS NOT NULL
+    ON CONFLICT (key, destination) DO UPDATE
+    SET version = excluded.version, due = excluded.due, oldest = excluded.oldest, record = excluded.record";
+
+const ADD_ENTRIES: &str =
+    "INSERT INTO {schema}.backlog_events SELECT * FROM unnest($1, $2, $3, $4)";
+
+const REMOVE_ENTRIES: &str = "
+    DELETE FROM {schema}.backlog_events WHERE (key, destination, position) IN (SELECT * FROM unnest($1, $2, $3))";
+
+const COUNT: &str = "
+    WITH counted AS (
+        SELECT destination, tenant, difference + coalesce(events, 0) AS events
+        FROM unnest($1, $2, $3) AS c (destination, tenant, difference)
+        LEFT JOIN {schema}.backlog_totals USING (destination, tenant)
+    ), removed AS (
+        DELETE FROM {schema}.backlog_totals
+        WHERE (destination, tenant) IN (SELECT destination, tenant FROM counted WHERE events <= 0)
+    )
+    INSERT INTO {schema}.backlog_totals SELECT * FROM counted WHERE events > 0
+    ON CONFLICT (destination, tenant) DO UPDATE SET events = excluded.events";
+
+const REPLACE_PROGRESS: &str = "
+    WITH changed AS (SELECT * FROM unnest($1, $2) AS c (effect, done)),
+    removed AS (DELETE FROM {schema}.parking_progress WHERE effect IN (SELECT effect FROM changed WHERE done IS NULL))
+    INSERT INTO {schema}.parking_progress
+    SELECT effect, ARRAY(SELECT json_array_elements_text(done::json)) FROM changed WHERE done IS NOT NULL
+    ON CONFLICT (effect) DO UPDATE SET done = excluded.done";
+
+fn records(rows: &[Row]) -> Result<Vec<KeyRecord>, ParkingError> {
+    rows.iter()
+        .map(|row| Ok(serde_json::from_str(row.try_get(0)?)?))
+        .collect()
+}
+
+fn ids<'a>(changes: impl Iterator<Item = &'a KeyChange>) -> (Vec<&'a str>, Vec<&'a str>) {
+    changes
+        .map(|change| (&*change.id.key, &*change.id.destination))
+        .unzip()
+}
+
+/// Locks the destinations of `writes`, and returns for each write whether its condition holds.
+async fn conditions(
+    session: &Session<'_>,
+    writes: &[BacklogWrite],
+) -> Result<Vec<bool>, ParkingError> {
+    let (keys, destinations) = ids(writes.iter().flat_map(|write| &write.change));
+    let mut versions = HashMap::new();
+    if !keys.is_empty() {
+        session.rows(LOCK, &[&destinations]).await?;
+        for row in session.rows(VERSIONS, &[&keys, &destinations]).await? {
+            versions.insert(
+                BacklogId::new(row.try_get(0)?, row.try_get(1)?),
+                row.try_get::<_, i64>(2)?,
+            );
+        }
+    }
+    let holds = |change: &KeyChange| versions.get(&change.id).copied() == change.expected_version();
+    Ok(writes
+        .iter()
+        .map(|write| write.change.as_ref().is_none_or(holds))
+        .collect())
+}
+
+async fn replace_keys(session: &Session<'_>, changes: &[&KeyChange]) -> Result<(), ParkingError> {
+    let (keys, destinations) = ids(changes.iter().copied());
+    let after = || changes.iter().map(|change| change.after.as_ref());
+    let waiting = || after().map(|record| record.filter(|record| record.is_waiting()));
+    let versions: Vec<_> = after().map(|record| Some(record?.version)).collect();
+    let due: Vec<_> = waiting().map(|record| Some(number(record?.due))).collect();
+    let oldest: Vec<_> = waiting()
+        .map(|record| Some(number(record?.oldest)))
+        .collect();
+    let records = after().map(|record| record.map(serde_json::to_string).transpose());
+    let records = records.collect::<Result<Vec<_>, _>>()?;
+    rows_if(
+        session,
+        !keys.is_empty(),
+        REPLACE_KEYS,
+        &[&keys, &destinations, &versions, &due, &oldest, &records],
+    )
+    .await
+}
+
+async fn add_entries(session: &Session<'_>, changes: &[&KeyChange]) -> Result<(), ParkingError> {
+    let adding = || {
+        changes
+            .iter()
+            .copied()
+            .filter(|change| change.add.is_some())
+    };
+    let (keys, destinations) = ids(adding());
+    let added = adding().flat_map(|change| &change.add);
+    let (positions, entries): (Vec<&str>, Vec<&[u8]>) =
+        added.map(|(at, bytes)| (&**at, &**bytes)).unzip();
+    rows_if(
+        session,
+        !keys.is_empty(),
+        ADD_ENTRIES,
+        &[&keys, &destinations, &positions, &entries],
+    )
+    .await
+}
+
+async fn remove_entries(session: &Session<'_>, changes: &[&KeyChange]) -> Result<(), ParkingError> {
+    let removed = || {
+        changes
+            .iter()
+            .flat_map(|change| change.remove.iter().map(move |(at, _)| (*change, &**at)))
+    };
+    let (keys, destinations) = ids(removed().map(|(change, _)| change));
+    let positions: Vec<&str> = removed().map(|(_, position)| position).collect();
+    rows_if(
+        session,
+        !keys.is_empty(),
+        REMOVE_ENTRIES,
+        &[&keys, &destinations, &positions],
+    )
+    .await
+}
+
+async fn update_totals(session: &Session<'_>, changes: &[&KeyChange]) -> Result<(), ParkingError> {
+    let mut differences = BTreeMap::new();
+    for change in changes {
+        change.count(&mut differences);
+    }
+    differences.retain(|_, difference| *difference != 0);
+    let (destinations, tenants): (Vec<&str>, Vec<&str>) = differences.keys().copied().unzip();
+    let differences: Vec<_> = differences.into_values().map(Some).collect();
+    rows_if(
+        session,
+        !tenants.is_empty(),
+        COUNT,
+        &[&destinations, &tenants, &differences],
+    )
+    .await
+}
+
+async fn replace_progress(
+    session: &Session<'_>,
+    writes: &[&BacklogWrite],
+) -> Result<(), ParkingError> {
+    let (mut effects, mut lists) = (Vec::<&str>::new(), Vec::new());
+    for (effect, done) in writes.iter().flat_map(|write| &write.progress) {
+        effects.push(effect);
+        lists.push(
+            (!done.is_empty())
+                .then(|| serde_json::to_string(done))
+                .transpose()?,
+        );
+    }
+    rows_if(
+        session,
+        !effects.is_empty(),
+        REPLACE_PROGRESS,
+        &[&effects, &lists],
+    )
+    .await
+}
+
+async fn rows_if(
+    session: &Session<'_>,
+    is_needed: bool,
+    sql: &str,
+    with: &[&dyn Parameter],
+) -> Result<(), ParkingError> {
+    if is_needed {
+        session.rows(sql, with).await?;
+    }
+    Ok(())
+}
+
+impl PostgresParking {
+    /// Returns whether the schema has the backlog's tables.
+    pub(super) async fn has_backlog(&self) -> Result<bool, ParkingError> {
+        if !self.has_backlog.load(Relaxed) {
+            for row in self.read(HAS_TABLES, &[]).await? {
+                self.has_backlog.fetch_or(row.try_get(0)?, Relaxed);
+            }
+        }
+        Ok(self.has_backlog.load(Relaxed))
+    }
+
+    pub(super) async fn expect_backlog(&self) -> Result<(), ParkingError> {
+        if !self.has_backlog().await? {
+            let reason = format!(
+                "the schema has no tables for the backlog\nhint: run `{} migrate`",
+                program::name()
+            );
+            return Err(Failure::unavailable(reason).into());
+        }
+        Ok(())
+    }
+
+    /// Runs a query on the backlog's tables. Without those tables, there are no rows.
+    async fn read_backlog(
+        &self,
+        sql: &str,
+        with: &[&dyn Parameter],
+    ) -> Result<Vec<Row>, ParkingError> {
+        match self.has_backlog().await? {
+            true => self.read(sql, with).await,
+            false => Ok(Vec::new()),
+        }
+    }
+
+    async fn write_batch(&self, writes: &[BacklogWrite]) -> Result<Vec<bool>, ParkingError> {
+        let session = self.begin().await?;
+        let applied = conditions(&session, writes).await?;
+        let valid = writes.iter().zip(&applied).filter(|(_, holds)| **holds);
+        let valid: Vec<_> = valid.map(|(write, _)| write).collect();
+        let changes: Vec<_> = valid.iter().flat_map(|write| &write.change).collect();
+        // These statements are independent, so the driver can pipeline them.
+        tokio::try_join!(
+            replace_keys(&session, &changes),
+            add_entries(&session, &changes),
+            remove_entries(&session, &changes),
+            update_totals(&session, &changes),
+            replace_progress(&session, &valid),
+        )?;
+        Ok(session.commit(applied).await?)
+    }
+}
+
+#[async_trait]
+impl BacklogStore for PostgresParking {
+    fn is_shared(&self) -> bool {
+        true
+    }
+
+    async fn lookup(&self, key: &str, effect: &str) -> Result<KeyLookup, ParkingError> {
+        self.look_up(key, effect).await
+    }
+
+    async fn records(&self, key: &str) -> Result<Vec<KeyRecord>, ParkingError> {
+        let all = "SELECT record FROM {schema}.backlog_keys WHERE key = $1 ORDER BY destination";
+        records(&self.read_backlog(all, &[&key]).await?)
+    }
+
+    async fn entries(
+        &self,
+        id: &BacklogId,
+        from: &str,
+        limit: usize,
+    ) -> Result<Vec<PlacedEntry>, ParkingError> {
+        let page = "
+            SELECT position, entry FROM {schema}.backlog_events WHERE key = $1 AND destination = $2 AND position >= $3
+            ORDER BY position LIMIT $4";
+        let rows = self
+            .read_backlog(page, &[&id.key, &id.destination, &from, &number(limit)])
+            .await?;
+        rows.iter()
+            .map(|row| Ok(placed(&id.key, row.try_get(0)?, row.try_get(1)?)))
+            .collect()
+    }
+
+    async fn write(&self, writes: Vec<BacklogWrite>) -> Vec<Result<bool, ParkingError>> {
+        result_per_write(self.write_batch(&writes).await, writes.len())
+    }
+
+    async fn due(
+        &self,
+        destination: &str,
+        limit: usize,
+    ) -> Result<Vec<(u64, String)>, ParkingError> {
+        let page = "
+            SELECT due, key FROM {schema}.backlog_keys WHERE destination = $1 AND due IS NOT NULL ORDER BY due LIMIT $2";
+        let rows = self
+            .read_backlog(page, &[&destination, &number(limit)])
+            .await?;
+        let due = rows
+            .iter()
+            .map(|row| Ok((row.try_get::<_, i64>(0)?.unsigned_abs(), row.try_get(1)?)));
+        due.collect()
+    }
+
+    async fn oldest(&self, destination: &str) -> Result<Option<u64>, ParkingError> {
+        let first = "
+            SELECT oldest FROM {schema}.backlog_keys WHERE destination = $1 AND oldest IS NOT NULL ORDER BY oldest LIMIT 1";
+        let row = self.read_backlog(first, &[&destination]).await?.pop();
+        Ok(row
+            .map(|row| row.try_get(0).map(i64::unsigned_abs))
+            .transpose()?)
+    }
+
+    async fn parked(
+        &self,
+        after: &BacklogId,
+        limit: usize,
+    ) -> Result<Vec<KeyRecord>, ParkingError> {
+        let page = "
+            SELECT record FROM {schema}.backlog_keys WHERE due IS NULL AND (key, destination) > ($1, $2)
+            ORDER BY key, destination LIMIT $3";
+        records(
+            &self
+                .read_backlog(page, &[&after.key, &after.destination, &number(limit)])
+                .await?,
+        )
+    }
+
+    async fn overview(&self) -> Result<StoreOverview, ParkingError> {
+        if !self.has_backlog().await? {
+            return Ok(StoreOverview::default());
+        }
+        let all = "
+            SELECT name, value, NULL AS events FROM {schema}.backlog_settings
+            UNION ALL SELECT destination, tenant, events FROM {schema}.backlog_totals";
+        let (mut settings, mut totals) = (BTreeMap::new(), BTreeMap::new());
+        for row in self.read(all, &[]).await? {
+            let (first, second) = (row.try_get(0)?, row.try_get(1)?);
+            match row.try_get::<_, Option<i64>>(2)? {
+                Some(events) => drop(totals.insert((first, second), events.unsigned_abs())),
+                None => drop(settings.insert(first, second)),
+            }
+        }
+        let settings = Some(settings);
+        Ok(StoreOverview { settings, totals })
+    }
+
+    async fn put_setting(&self, name: &str, value: &str) -> Result<(), ParkingError> {
+        self.expect_backlog().await?;
+        let put = "INSERT INTO {schema}.backlog_settings VALUES ($1, $2) ON CONFLICT (name) DO UPDATE SET value = $2";
+        let session = self.begin().await?;
+        session.rows(put, &[&name, &value]).await?;
+        Ok(session.commit(()).await?)
+    }
+
+    async fn remove_setting(&self, name: &str) -> Result<(), ParkingError> {
+        let (remove, session) = (
+            "DELETE FROM {schema}.backlog_settings WHERE name = $1",
+            self.begin().await?,
+        );
+        session.rows(remove, &[&name]).await?;
+        Ok(session.commit(()).await?)
+    }
+
+    async fn key_for_all(&self, group: &str) -> Result<Option<Key>, ParkingError> {
+        let one = "SELECT * FROM {schema}.parked_keys WHERE key = $1";
+        self.read(one, &[&group])
+            .await?
+            .first()
+            .map(key)
+            .transpose()
+    }
+
+    async fn keys_for_all(
+        &self,
+        after: Option<&str>,
+        limit: usize,
+    ) -> Result<Vec<(String, Key)>, ParkingError> {
+        let page = "SELECT * FROM {schema}.parked_keys WHERE key > $1 ORDER BY key LIMIT $2";
+        let after = after.unwrap_or_default();
+        let page = self.read(page, &[&after, &number(limit)]).await?;
+        let page = page.iter().map(|row| Ok((row.try_get("key")?, key(row)?)));
+        page.collect()
+    }
+
+    async fn events_for_all(
+        &self,
+        group: &str,
+        after: Option<&str>,
+        limit: usize,
+    ) -> Result<Vec<ParkedEvent>, ParkingError> {
+        let page = "
+            SELECT record::text, acknowledged, sequence FROM {schema}.parked_events WHERE key = $1 AND sequence > $2
+            ORDER BY sequence LIMIT $3";
+        let after = after.unwrap_or_default();
+        let page = self.read(page, &[&group, &after, &number(limit)]).await?;
+        let page = page.into_iter().map(|row| {
+            Ok(ParkedEvent {
+                acknowledged: row.try_get(1)?,
+                ..parked_or_placeholder(
+                    group,
+                    row.try_get(2)?,
+                    row.try_get::<_, &str>(0)?.as_bytes(),
+                )
+            })
+        });
+        page.collect()
+    }
+
+    async fn change_for_all(&self, change: &Change) -> Result<(), ParkingError> {
+        let (session, rate) = (self.begin().await?, number(change.audit.rate));
+        let set = "UPDATE {schema}.parked_keys SET is_retried = $2, rate = $3, shares_rate = $4 WHERE key = $1";
+        for step in &change.steps {
+            for sequence in &step.remove {
+                finish(&session, &step.group, sequence).await?;
+            }
+            let is_retried = step.state == KeyState::Retry;
+            session
+                .rows(
+                    set,
+                    &[&step.group, &is_retried, &rate, &change.shares_rate()],
+                )
+                .await?;
+        }
+        let audit = "INSERT INTO {schema}.parking_audit (record) VALUES ($1::json)";
+        let record = serde_json::to_string(&change.audit)?;
+        session.rows(audit, &[&record]).await?;
+        Ok(session.commit(()).await?)
+    }
+}

@@ -1,0 +1,39 @@
+//! The queries for the identity of a parking store in PostgreSQL.
+
+use hookgate_delivery::parking::ParkingError;
+
+use super::PostgresParking;
+
+impl PostgresParking {
+    pub(crate) async fn setting_or_insert(
+        &self,
+        name: &str,
+        value: &str,
+    ) -> Result<String, ParkingError> {
+        self.expect_backlog().await?;
+        let insert = "
+            INSERT INTO {schema}.backlog_settings AS stored VALUES ($1, $2)
+            ON CONFLICT (name) DO UPDATE SET value = stored.value RETURNING value";
+        let session = self.begin().await?;
+        let row = session.rows(insert, &[&name, &value]).await?.pop();
+        let row = row.ok_or_else(|| ParkingError::damaged("a setting was not stored"))?;
+        Ok(session.commit(row).await?.try_get(0)?)
+    }
+
+    pub(crate) async fn last_position(&self) -> Result<Option<String>, ParkingError> {
+        let mut rows = self
+            .read("SELECT max(sequence) FROM {schema}.parked_events", &[])
+            .await?;
+        if self.has_backlog().await? {
+            rows.extend(
+                self.read("SELECT max(position) FROM {schema}.backlog_events", &[])
+                    .await?,
+            );
+        }
+        let mut last: Option<String> = None;
+        for row in rows {
+            last = last.max(row.try_get(0)?);
+        }
+        Ok(last)
+    }
+}

@@ -1,0 +1,77 @@
+//! Reads the state of an event and its key, which every event needs before its delivery.
+
+use std::sync::atomic::Ordering::Relaxed;
+
+use hookgate_delivery::outcome::Failure;
+use hookgate_delivery::parking::ParkingError;
+use hookgate_delivery::parking::backlog::store::KeyLookup;
+use hookgate_postgres::batch::StatementBatcher;
+use tokio_postgres::Row;
+
+use super::PostgresParking;
+
+const LOOKUP: &str = "
+    SELECT EXISTS (SELECT FROM {schema}.parked_keys WHERE key = $1),
+        (SELECT done FROM {schema}.parking_progress WHERE effect = $2),
+        ARRAY(SELECT record FROM {schema}.backlog_keys WHERE key = $1 ORDER BY destination)";
+
+/// [`LOOKUP`] for several events. With `EXISTS`, the planner might read all parked keys into a hash table.
+const LOOKUP_ALL: &str = "
+    SELECT (SELECT true FROM {schema}.parked_keys WHERE key = e.key) IS NOT NULL,
+        (SELECT done FROM {schema}.parking_progress WHERE effect = e.effect),
+        ARRAY(SELECT record FROM {schema}.backlog_keys WHERE key = e.key ORDER BY destination)
+    FROM unnest($1, $2) WITH ORDINALITY AS e (key, effect, number) ORDER BY number";
+
+/// The lookup before the migration. It also notices the migration, after which another worker may start a backlog.
+const LOOKUP_WITHOUT_TABLES: &str = "
+    SELECT EXISTS (SELECT FROM {schema}.parked_keys WHERE key = $1),
+        (SELECT done FROM {schema}.parking_progress WHERE effect = $2),
+        to_regclass('{schema}.backlog_keys') IS NOT NULL";
+
+/// Each input is a key and an effect. A statement starts after all of its calls, so none of them reads an older state
+/// than it would alone.
+pub(super) type LookupBatcher = StatementBatcher<(String, String), Result<Row, ParkingError>>;
+
+fn parse(row: &Row, records: Vec<&str>) -> Result<KeyLookup, ParkingError> {
+    Ok(KeyLookup {
+        may_be_parked: row.try_get(0)?,
+        done: row.try_get::<_, Option<_>>(1)?.unwrap_or_default(),
+        records: records
+            .into_iter()
+            .map(serde_json::from_str)
+            .collect::<Result<_, _>>()?,
+    })
+}
+
+impl PostgresParking {
+    pub(super) async fn look_up(&self, key: &str, effect: &str) -> Result<KeyLookup, ParkingError> {
+        if !self.has_backlog.load(Relaxed) {
+            let row = self.read_one(LOOKUP_WITHOUT_TABLES, key, effect).await?;
+            if !row.try_get::<_, bool>(2)? {
+                return parse(&row, Vec::new());
+            }
+            self.has_backlog.store(true, Relaxed);
+        }
+        let input = (key.to_owned(), effect.to_owned());
+        let row = match self.lookups.call(input, |all| self.read_all(all)).await {
+            Some(row) => row?,
+            None => self.read_one(LOOKUP, key, effect).await?,
+        };
+        parse(&row, row.try_get(2)?)
+    }
+
+    async fn read_one(&self, sql: &str, key: &str, effect: &str) -> Result<Row, ParkingError> {
+        let row = self.read(sql, &[&key, &effect]).await?.pop();
+        row.ok_or_else(|| ParkingError::damaged("the lookup of a key returned no row"))
+    }
+
+    async fn read_all(&self, inputs: Vec<(String, String)>) -> Vec<Result<Row, ParkingError>> {
+        let (keys, effects): (Vec<_>, Vec<_>) = inputs.into_iter().unzip();
+        match self.read(LOOKUP_ALL, &[&&keys[..], &&effects[..]]).await {
+            Ok(rows) => rows.into_iter().map(Ok).collect(),
+            // The server may have rejected the text of one event, which must not block the others.
+            Err(ParkingError::Postgres(Failure::Permanent(_))) => Vec::new(),
+            Err(error) => keys.iter().map(|_| Err(error.duplicate())).collect(),
+        }
+    }
+}

@@ -1,0 +1,572 @@
+//! The contract of the backlog, which every store meets.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use hookgate_delivery::clock::{set_wall_ms, wall_ms};
+use hookgate_delivery::parking::backlog::Backlog;
+use hookgate_delivery::parking::backlog::key::{
+    AddReason, KeyBacklog, LeaseResult, MAX_INTERRUPTIONS, NewEntry, Release, RemovalReason,
+};
+use hookgate_delivery::parking::backlog::record::{
+    BacklogEntry, BacklogId, BacklogState, EntryRoute,
+};
+use hookgate_delivery::parking::backlog::route_check::RouteCheck;
+use hookgate_delivery::parking::backlog::settings::BacklogSettings;
+use hookgate_delivery::parking::command::RelatedStores;
+
+use super::*;
+
+everywhere! {
+    entries_keep_their_order_and_the_record_ends_with_the_last
+    a_stale_record_neither_loses_nor_repeats_an_entry
+    an_entry_that_is_handed_back_is_not_removed
+    one_task_at_a_time_has_the_lease
+    keys_are_found_by_due_time_and_counted_by_tenant
+    a_parked_key_is_one_entry_for_all_of_its_destinations
+    an_operator_changes_a_key_during_an_attempt
+    an_earlier_entry_takes_the_place_of_a_failing_one
+    the_largest_entries_come_back_as_they_were
+    pauses_are_stored_with_their_length
+    concurrent_writers_agree_with_a_model
+    concurrent_lookups_get_their_own_results
+}
+
+pub(super) const NOW: AddReason = AddReason::Waiting(Duration::ZERO, None);
+
+/// Returns the access of a new worker.
+pub(super) fn worker(parking: &impl Parking) -> Backlog {
+    Backlog::new(parking.backlog().unwrap().0)
+}
+
+pub(super) fn entry(key: &str, n: u64, reason: AddReason) -> NewEntry {
+    let event = sample(key, &format!("{key}{n}"), n);
+    let route = EntryRoute {
+        tenant: key[..1].to_owned(),
+        ..EntryRoute::default()
+    };
+    NewEntry {
+        position: event.sequence.clone(),
+        entry: BacklogEntry {
+            event,
+            added_at: NOON + n,
+            route,
+            moved_from: None,
+            failed: None,
+        },
+        is_guarded: false,
+        check: RouteCheck::default(),
+        reason,
+    }
+}
+
+fn rejected(destination: &str) -> FailureRecord {
+    FailureRecord {
+        error: "422".into(),
+        destination: destination.into(),
+        ..FailureRecord::default()
+    }
+}
+
+async fn open(backlog: &Backlog, key: &str, destination: &str) -> KeyBacklog {
+    let mut key = backlog.key(BacklogId::new(key, destination), None);
+    key.refresh().await.unwrap();
+    key
+}
+
+pub(super) async fn add(backlog: &Backlog, destination: &str, mut new: NewEntry) {
+    let mut key = open(backlog, new.entry.event.group(), destination).await;
+    key.add(&mut new, None).await.unwrap();
+}
+
+/// Delivers the first entry, and returns its id.
+async fn deliver_first(key: &mut KeyBacklog) -> Option<String> {
+    let first = key.first().await.unwrap()?;
+    assert_eq!(
+        key.lease(&first.position, BacklogState::Waiting)
+            .await
+            .unwrap(),
+        LeaseResult::Granted
+    );
+    key.remove(&first, RemovalReason::Delivered, None)
+        .await
+        .unwrap();
+    Some(first.entry.event.id().to_owned())
+}
+
+async fn totals(backlog: &Backlog) -> Vec<String> {
+    let totals = backlog.store.overview().await.unwrap().totals.into_iter();
+    totals
+        .map(|((destination, tenant), events)| format!("{destination} {tenant} {events}"))
+        .collect()
+}
+
+async fn entries_keep_their_order_and_the_record_ends_with_the_last(parking: &impl Parking) {
+    let (backlog, done) = (worker(parking), ["app".to_owned()]);
+    let mut key = open(&backlog, "a", "app").await;
+    for n in [2, 10, 9, 2] {
+        key.add(&mut entry("a", n, NOW), Some(&done)).await.unwrap();
+    }
+    let same_position = NewEntry {
+        position: entry("a", 9, NOW).position,
+        ..entry("a", 99, NOW)
+    };
+    add(&backlog, "app", same_position).await;
+    add(&backlog, "app2", entry("a", 1, NOW)).await;
+    let lookup = backlog.store.lookup("a", "effect of a9").await.unwrap();
+    assert_eq!(
+        (lookup.may_be_parked, lookup.records.len(), &lookup.done[..]),
+        (false, 2, &done[..])
+    );
+
+    // Replayed events with the provider's sequence go behind those in the order of the queue.
+    for n in [3_u8, 4] {
+        let position = hookgate_delivery::guard::place(n.into());
+        add(
+            &backlog,
+            "app",
+            NewEntry {
+                position,
+                ..entry("a", n.into(), NOW)
+            },
+        )
+        .await;
+    }
+
+    key.refresh().await.unwrap();
+    for expected in ["a2", "a9", "a99", "a10", "a3", "a4"] {
+        assert_eq!(deliver_first(&mut key).await.unwrap(), expected);
+    }
+    assert_eq!(
+        (key.record(), totals(&backlog).await),
+        (None, vec!["app2 a 1".to_owned()])
+    );
+    assert_eq!(backlog.store.due("app", 9).await.unwrap(), []);
+    assert_eq!(
+        parking.done("effect of a9").await.unwrap(),
+        done,
+        "its message may be redelivered"
+    );
+    backlog.progress("effect of a9", &[]).await.unwrap();
+    assert!(parking.done("effect of a9").await.unwrap().is_empty());
+}
+
+async fn a_stale_record_neither_loses_nor_repeats_an_entry(parking: &impl Parking) {
+    let (one, other) = (worker(parking), worker(parking));
+    add(&one, "app", entry("a", 1, NOW)).await;
+    let (mut adder, mut drainer) = (open(&one, "a", "app").await, open(&other, "a", "app").await);
+    // The removal of the last entry comes first.
+    assert_eq!(deliver_first(&mut drainer).await.unwrap(), "a1");
+    adder.add(&mut entry("a", 2, NOW), None).await.unwrap();
+    // The addition comes first.
+    drainer.refresh().await.unwrap();
+    let first = drainer.first().await.unwrap().unwrap();
+    adder.add(&mut entry("a", 3, NOW), None).await.unwrap();
+    for _ in 0..2 {
+        drainer
+            .remove(&first, RemovalReason::Delivered, None)
+            .await
+            .unwrap();
+    }
+    assert_eq!(totals(&one).await, ["app a 1"]);
+    assert_eq!(deliver_first(&mut drainer).await.unwrap(), "a3");
+    assert_eq!(deliver_first(&mut drainer).await, None);
+}
+
+async fn an_entry_that_is_handed_back_is_not_removed(parking: &impl Parking) {
+    let backlog = worker(parking);
+    add(&backlog, "app", entry("a", 0, NOW)).await;
+    let mut leaving = open(&backlog, "a", "app").await;
+    let mut returning = open(&backlog, "a", "app").await;
+    let first = leaving.first().await.unwrap().unwrap();
+    assert!(leaving.lease_for_handover().await.unwrap());
+    let mut copy = entry("a", 0, NOW);
+    assert!(!returning.accept_handover(&mut copy).await.unwrap());
+
+    set_wall_ms(wall_ms() + 60_000);
+    assert!(returning.accept_handover(&mut copy).await.unwrap());
+    leaving
+        .remove(&first, RemovalReason::HandedOver, None)
+        .await
+        .unwrap();
+    assert!(!leaving.keep_lease().await.unwrap());
+    assert_eq!(totals(&backlog).await, ["app a 1"]);
+}
+
+async fn one_task_at_a_time_has_the_lease(parking: &impl Parking) {
+    let (backlog, mut new) = (worker(parking), entry("a", 1, AddReason::InAttempt));
+    let mut holder = open(&backlog, "a", "app").await;
+    holder.add(&mut new, None).await.unwrap();
+    let mut other = open(&backlog, "a", "app").await;
+    let lease = async |key: &mut KeyBacklog| {
+        key.lease(&new.position, BacklogState::Waiting)
+            .await
+            .unwrap()
+    };
+    assert_eq!(
+        (lease(&mut other).await, lease(&mut holder).await),
+        (LeaseResult::Denied, LeaseResult::Granted)
+    );
+    // A second process can exist only with a shared store.
+    let mut elsewhere = open(&worker(parking), "a", "app").await;
+    assert_eq!(
+        elsewhere.is_leased_elsewhere(wall_ms()),
+        backlog.store.is_shared()
+    );
+    assert!(!elsewhere.is_leased_elsewhere(wall_ms() + 1_000 * TAKEN.as_secs()));
+    elsewhere
+        .release(&new.position, &Release::Parked(rejected("app")))
+        .await
+        .unwrap();
+
+    holder
+        .release(&new.position, &Release::Unchanged)
+        .await
+        .unwrap();
+    other.refresh().await.unwrap();
+    assert_eq!(
+        (lease(&mut other).await, other.record().unwrap().interrupted),
+        (LeaseResult::Granted, 0)
+    );
+}
+
+#[tokio::test]
+async fn abandoned_leases_park_the_key_and_released_ones_do_not() {
+    let (_directory, parking) = file();
+    let position = entry("a", 1, NOW).position;
+    add(&worker(&parking), "app", entry("a", 1, NOW)).await;
+    for is_released in [[true; 9].as_slice(), &[false; MAX_INTERRUPTIONS as usize]].concat() {
+        let mut key = open(&worker(&parking), "a", "app").await;
+        assert_eq!(
+            key.lease(&position, BacklogState::Waiting).await.unwrap(),
+            LeaseResult::Granted
+        );
+        if is_released {
+            key.release(&position, &Release::Unchanged).await.unwrap();
+        }
+    }
+    let last = open(&worker(&parking), "a", "app")
+        .await
+        .lease(&position, BacklogState::Waiting)
+        .await;
+    assert!(matches!(last, Ok(LeaseResult::Parked(_))), "{last:?}");
+    assert_eq!(amount(&parking).await.events, 1);
+}
+
+async fn keys_are_found_by_due_time_and_counted_by_tenant(parking: &impl Parking) {
+    let backlog = worker(parking);
+    for (key, n, minutes) in [("a1", 7, 3), ("a2", 5, 1), ("b1", 6, 2), ("a2", 8, 9)] {
+        add(
+            &backlog,
+            "app",
+            entry(
+                key,
+                n,
+                AddReason::Waiting(Duration::from_mins(minutes), None),
+            ),
+        )
+        .await;
+    }
+    add(
+        &backlog,
+        "app",
+        entry("c1", 1, AddReason::Failed(rejected("app"))),
+    )
+    .await;
+    add(&backlog, "ap", entry("a1", 1, NOW)).await;
+    let due = backlog.store.due("app", 2).await.unwrap();
+    assert_eq!(
+        due.iter().map(|(_, key)| key).collect::<Vec<_>>(),
+        ["a2", "b1"]
+    );
+    assert_eq!(backlog.store.oldest("app").await.unwrap(), Some(NOON + 5));
+    assert_eq!(totals(&backlog).await, ["ap a 1", "app a 3", "app b 1"]);
+
+    let mut key = open(&backlog, "a2", "app").await;
+    let first = key.first().await.unwrap().unwrap();
+    assert_eq!(
+        key.lease(&first.position, BacklogState::Waiting)
+            .await
+            .unwrap(),
+        LeaseResult::Denied,
+        "not due"
+    );
+    key.remove(&first, RemovalReason::Delivered, None)
+        .await
+        .unwrap();
+    assert_eq!(backlog.store.oldest("app").await.unwrap(), Some(NOON + 6));
+}
+
+async fn a_parked_key_is_one_entry_for_all_of_its_destinations(parking: &impl Parking) {
+    let backlog = worker(parking);
+    fill(parking, "a", 1).await;
+    assert!(backlog.store.lookup("a", "").await.unwrap().may_be_parked);
+    for (key, destination) in [("a", "one"), ("a", "two"), ("a!", "one"), ("b", "two")] {
+        add(
+            &backlog,
+            destination,
+            entry(key, 1, AddReason::Failed(rejected(destination))),
+        )
+        .await;
+        add(&backlog, destination, entry(key, 2, NOW)).await;
+    }
+    add(&backlog, "three", entry("a", 1, NOW)).await;
+    assert_eq!(ids(parking, "a").await, ["a0", "a1", "a1", "a2", "a2"]);
+    let (mut after, mut listed) = (None, Vec::new());
+    while let Some((group, key)) = parking.keys(after.as_deref(), 1).await.unwrap().pop() {
+        listed.push(format!("{group} {}", key.events));
+        after = Some(group);
+    }
+    assert_eq!(listed, ["a 5", "a! 2", "b 2"]);
+
+    let dropped = command(CommandKind::Drop, None)
+        .page_at(parking, Some("two"), &RelatedStores::default(), NOON)
+        .await
+        .unwrap();
+    assert_eq!((dropped.events(), ids(parking, "a").await.len()), (4, 3));
+    asked(parking, CommandKind::Drop, None).await;
+    assert_eq!(
+        (amount(parking).await.keys, totals(&backlog).await),
+        (0, vec!["three a 1".to_owned()])
+    );
+    assert!(!backlog.store.lookup("a", "").await.unwrap().may_be_parked);
+}
+
+async fn an_operator_changes_a_key_during_an_attempt(parking: &impl Parking) {
+    let backlog = worker(parking);
+    add(
+        &backlog,
+        "app",
+        entry("a", 0, AddReason::Failed(rejected("app"))),
+    )
+    .await;
+    for n in 1..60 {
+        add(&backlog, "app", entry("a", n, NOW)).await;
+    }
+    asked(parking, CommandKind::Retry, None).await;
+    let mut key = open(&backlog, "a", "app").await;
+    let first = key.first().await.unwrap().unwrap();
+    assert_eq!(
+        key.lease(&first.position, BacklogState::Retry)
+            .await
+            .unwrap(),
+        LeaseResult::Granted
+    );
+
+    asked(parking, CommandKind::Skip, None).await;
+    assert!(
+        open(&backlog, "a", "app")
+            .await
+            .is_leased_elsewhere(wall_ms()),
+        "the attempt is still in progress"
+    );
+    let next = key
+        .remove(&first, RemovalReason::Delivered, Some(BacklogState::Retry))
+        .await
+        .unwrap();
+    assert_eq!(
+        (next, key.is_leased(), amount(parking).await.events),
+        (None, false, 59)
+    );
+    asked(parking, CommandKind::Drop, None).await;
+    assert_eq!(backlog.store.entries(key.id(), "", 9).await.unwrap(), []);
+    assert_eq!(amount(parking).await.keys, 0);
+}
+
+async fn an_earlier_entry_takes_the_place_of_a_failing_one(parking: &impl Parking) {
+    let backlog = worker(parking);
+    let (guarded, mut key) = (
+        |n, reason| NewEntry {
+            is_guarded: true,
+            ..entry("a", n, reason)
+        },
+        open(&backlog, "a", "app").await,
+    );
+    let mut third = guarded(3, AddReason::InAttempt);
+    key.add(&mut third, None).await.unwrap();
+    add(&backlog, "app", guarded(2, NOW)).await;
+    key.release(&third.position, &Release::Parked(rejected("app")))
+        .await
+        .unwrap();
+    assert_eq!(key.state(), Some(BacklogState::Waiting));
+
+    let second = key.first().await.unwrap().unwrap();
+    key.lease(&second.position, BacklogState::Waiting)
+        .await
+        .unwrap();
+    key.release(&second.position, &Release::Parked(rejected("app")))
+        .await
+        .unwrap();
+    for (n, state) in [(4, BacklogState::Parked), (1, BacklogState::Retry)] {
+        key.add(&mut guarded(n, NOW), None).await.unwrap();
+        assert_eq!(key.state(), Some(state));
+    }
+}
+
+async fn the_largest_entries_come_back_as_they_were(parking: &impl Parking) {
+    let backlog = worker(parking);
+    let entries = (0..5).map(|n| {
+        let mut new = entry(&format!("k{n}"), n, NOW);
+        new.entry.event.body = format!("\n\"{n}€\u{0}").repeat((1 << 20) / 7);
+        new
+    });
+    futures_util::future::join_all(entries.clone().map(|new| add(&backlog, "app", new))).await;
+    for new in entries {
+        let mut key = open(&backlog, new.entry.event.group(), "app").await;
+        assert!(key.first().await.unwrap().unwrap().entry == new.entry);
+        deliver_first(&mut key).await;
+    }
+    assert!(totals(&backlog).await.is_empty());
+}
+
+async fn pauses_are_stored_with_their_length(parking: &impl Parking) {
+    let store = &*worker(parking).store;
+    for (is_paused, at) in [(true, 10), (true, 12), (false, 15), (false, 17), (true, 20)] {
+        let mut settings = BacklogSettings::read(store).await.unwrap();
+        settings
+            .set_paused(store, "acme/app", is_paused, at)
+            .await
+            .unwrap();
+    }
+    let settings = BacklogSettings::read(store).await.unwrap();
+    let pause = settings.pause("acme/app");
+    assert_eq!(
+        (pause.since, pause.total(22), settings.pause("app").since),
+        (Some(20), 7, None)
+    );
+    settings.clone().forget(store, "acme/app").await.unwrap();
+    assert_eq!(
+        BacklogSettings::read(store)
+            .await
+            .unwrap()
+            .recorded_names()
+            .count(),
+        0
+    );
+}
+
+/// One worker adds the events of several keys while two others deliver them.
+async fn concurrent_writers_agree_with_a_model(parking: &impl Parking) {
+    const EVENTS: u64 = 60;
+    let (adder, mut random) = (worker(parking), fastrand::Rng::with_seed(71));
+    let events: Vec<_> = (0..EVENTS)
+        .map(|n| (["a", "b", "c"][random.usize(..3)], n))
+        .collect();
+    let mut expected = BTreeMap::<_, VecDeque<_>>::new();
+    for (key, n) in &events {
+        expected
+            .entry((*key).to_owned())
+            .or_default()
+            .push_back(format!("{key}{n}"));
+    }
+    let expected = std::cell::RefCell::new(expected);
+    let adding = async {
+        for (key, n) in &events {
+            add(&adder, "app", entry(key, *n, NOW)).await;
+        }
+    };
+    let other = worker(parking);
+    let drain = async |backlog: &Backlog| {
+        while expected.borrow().values().any(|left| !left.is_empty()) {
+            for (_, name) in backlog.store.due("app", 9).await.unwrap() {
+                let mut key = open(backlog, &name, "app").await;
+                let Some(first) = key.first().await.unwrap() else {
+                    continue;
+                };
+                if key
+                    .lease(&first.position, BacklogState::Waiting)
+                    .await
+                    .unwrap()
+                    == LeaseResult::Granted
+                {
+                    let next = expected.borrow_mut().get_mut(&name).unwrap().pop_front();
+                    assert_eq!(next.as_deref(), Some(first.entry.event.id()));
+                    key.remove(&first, RemovalReason::Delivered, None)
+                        .await
+                        .unwrap();
+                }
+            }
+        }
+    };
+    tokio::join!(
+        adding,
+        drain(&adder),
+        drain(if adder.store.is_shared() {
+            &other
+        } else {
+            &adder
+        })
+    );
+    assert!(totals(&adder).await.is_empty());
+}
+
+#[tokio::test]
+async fn a_database_has_no_backlog_until_its_migration_and_running_workers_keep_their_rights() {
+    let sql = hookgate_backends::postgres::Postgres::shared()
+        .database()
+        .await
+        .unwrap();
+    let role = &sql.name;
+    hookgate_postgres::testing::create_first_schema(&sql).await;
+    sql.ask(&format!(
+        "CREATE ROLE {role} LOGIN; GRANT USAGE ON SCHEMA hookgate TO {role};
+         GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA hookgate TO {role}"
+    ))
+    .await;
+    let as_role =
+        DatabaseSettings::from_url(&sql.url.replace("postgres@", &format!("{role}@"))).unwrap();
+    let (running, other) = (
+        PostgresParking::new(as_role.clone()),
+        PostgresParking::new(as_role),
+    );
+    let store = &*worker(&running).store;
+    fill(&running, "old", 2).await;
+    assert!(store.lookup("old", "").await.unwrap().may_be_parked);
+    assert!(!BacklogSettings::read(store).await.unwrap().is_supported);
+
+    DatabaseSettings::from_url(&sql.url)
+        .unwrap()
+        .migrate()
+        .await
+        .unwrap();
+    add(&worker(&other), "app", entry("a", 1, NOW)).await;
+    assert_eq!(store.lookup("a", "").await.unwrap().records.len(), 1);
+    assert_eq!(ids(&running, "old").await, ["old0", "old1"]);
+    assert!(
+        !BacklogSettings::read(store).await.unwrap().is_enabled,
+        "an older worker may be running"
+    );
+}
+
+async fn concurrent_lookups_get_their_own_results(parking: &impl Parking) {
+    let backlog = worker(parking);
+    fill(parking, "a", 1).await;
+    add(&backlog, "app", entry("b", 1, NOW)).await;
+    parking.progress("c", &["app".to_owned()]).await.unwrap();
+    let summary = async |name: &str| {
+        let found = backlog.store.lookup(name, name).await.ok()?;
+        Some((found.may_be_parked, found.records.len(), found.done.len()))
+    };
+    // PostgreSQL rejects the last name.
+    for last in ["e", "\0"] {
+        let found = futures_util::future::join_all(["a", "b", "c", "d", last].map(&summary)).await;
+        let expected = [(true, 0, 0), (false, 1, 0), (false, 0, 1), (false, 0, 0)];
+        assert_eq!(found[..4], expected.map(Some));
+    }
+}
+
+#[tokio::test]
+async fn concurrent_lookups_in_a_database_share_one_statement() {
+    let (sql, settings) = hookgate_postgres::testing::migrated().await;
+    // This view returns the session and the start time of the statement that reads it.
+    sql.ask(
+        "DROP TABLE hookgate.parking_progress;
+         CREATE VIEW hookgate.parking_progress (effect, done) AS
+         SELECT 'effect', ARRAY[pg_backend_pid()::text, statement_timestamp()::text]",
+    )
+    .await;
+    let backlog = worker(&PostgresParking::new(settings));
+    let statement = async |key: &str| backlog.store.lookup(key, "effect").await.unwrap().done;
+    assert_ne!(statement("a").await, statement("b").await);
+    let (first, second) = tokio::join!(statement("a"), statement("b"));
+    assert_eq!(first, second);
+}

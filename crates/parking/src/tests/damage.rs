@@ -1,0 +1,20 @@
+//! Tests that the placeholder of a damaged event is never stored.
+
+use hookgate_delivery::parking::damaged::placeholder;
+
+use super::*;
+
+async fn a_retry_keeps_the_stored_event(parking: &impl Parking) {
+    let event = sample("a", "a1", 1);
+    parking.park(&failed(event.clone()), NOON).await.unwrap();
+    asked(parking, CommandKind::Retry, Some("a")).await;
+    let retried = failed(placeholder(None, "a", &event.sequence));
+    parking.fail_again(&retried).await.unwrap();
+    assert!(parking.take("a", NOON).await.unwrap().is_none());
+    let stored = parking.events("a", None, 1).await.unwrap();
+    assert_eq!(stored[0].event.body, event.body);
+}
+
+everywhere! {
+    a_retry_keeps_the_stored_event
+}

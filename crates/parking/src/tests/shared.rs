@@ -1,0 +1,94 @@
+//! Tests for the stores that several workers can share: DynamoDB and PostgreSQL.
+
+use super::*;
+
+macro_rules! in_both {
+    ($($name:ident)*) => {
+        mod in_memory {
+            $(#[tokio::test]
+            async fn $name() {
+                let one = hookgate_delivery::testing::memory::MemoryParking::default();
+                super::$name(one.for_another_worker(), one).await;
+            })*
+        }
+        mod in_a_table {
+            $(#[tokio::test]
+            async fn $name() {
+                let table = super::table::Table::new().await;
+                super::$name(table.parking(), table.parking()).await;
+            })*
+        }
+        mod in_a_database {
+            $(#[tokio::test]
+            async fn $name() {
+                let settings = super::database().await;
+                let [one, other] = [settings.clone(), settings].map(super::PostgresParking::new);
+                super::$name(one, other).await;
+            })*
+        }
+    };
+}
+
+in_both! {
+    a_lease_from_before_the_clock_was_set_back_is_taken_over
+    a_key_is_tried_again_by_one_worker_and_by_another_when_that_one_is_gone
+    an_event_that_comes_while_another_worker_unparks_its_key_is_stored_or_goes_on_alone
+    no_command_hands_a_key_that_is_at_work_to_a_second_worker
+}
+
+async fn a_key_is_tried_again_by_one_worker_and_by_another_when_that_one_is_gone<P: Parking>(
+    one: P,
+    other: P,
+) {
+    let first = failed(sample("a", "a1", 1));
+    one.park(&first, NOON).await.unwrap();
+    asked(&one, CommandKind::Retry, None).await;
+    assert!(one.take("a", NOON).await.unwrap().is_some());
+    let over = NOON + 1_000 * TAKEN.as_secs();
+    assert!(other.take("a", over - 1_000).await.unwrap().is_none());
+    assert!(other.take("a", over + 1_000).await.unwrap().is_some());
+    assert!(one.take("a", over + 2_000).await.unwrap().is_none());
+}
+
+async fn an_event_that_comes_while_another_worker_unparks_its_key_is_stored_or_goes_on_alone<
+    P: Parking,
+>(
+    one: P,
+    other: P,
+) {
+    for n in 0..20 {
+        let (first, next) = (sample("a", "first", n), sample("a", "next", n + 100));
+        one.park(&failed(first.clone()), NOON).await.unwrap();
+        let (unparked, followed) =
+            tokio::join!(one.finish("a", &first.sequence), other.follow(&next, NOON));
+        assert_ne!(unparked.unwrap(), followed.as_ref().copied().unwrap());
+        let left = amount(&one).await.events;
+        assert_eq!(left, u64::from(followed.unwrap()));
+        if left == 1 {
+            assert!(one.finish("a", &next.sequence).await.unwrap());
+        }
+    }
+}
+
+async fn no_command_hands_a_key_that_is_at_work_to_a_second_worker<P: Parking>(one: P, other: P) {
+    fill(&one, "a", 3).await;
+    asked(&one, CommandKind::Retry, None).await;
+    assert!(one.take("a", NOON).await.unwrap().is_some());
+    for what in [
+        CommandKind::Retry,
+        CommandKind::Stop,
+        CommandKind::Replay,
+        CommandKind::Skip,
+    ] {
+        asked(&other, what, None).await;
+        assert_eq!(other.take("a", NOON).await.unwrap(), None, "{what:?}");
+    }
+}
+
+async fn a_lease_from_before_the_clock_was_set_back_is_taken_over<P: Parking>(one: P, other: P) {
+    fill(&one, "a", 3).await;
+    asked(&one, CommandKind::Retry, None).await;
+    assert!(one.take("a", NOON + 3_600_000).await.unwrap().is_some());
+    assert!(other.take("a", NOON + 10_000).await.unwrap().is_some());
+    assert!(one.take("a", NOON).await.unwrap().is_none());
+}

@@ -1,0 +1,143 @@
+//! Provides each test with a table in an in-process DynamoDB emulator.
+
+use aws_sdk_dynamodb::Client;
+use aws_sdk_dynamodb::types::{
+    AttributeDefinition, BillingMode, KeySchemaElement, KeyType, ScalarAttributeType,
+};
+use aws_sdk_sqs::config::Credentials;
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper_util::rt::TokioIo;
+use tokio::net::TcpListener;
+use tokio::sync::oneshot;
+
+use super::*;
+
+const NAME: &str = "parking";
+
+pub(super) struct Table {
+    client: Client,
+    _stop: oneshot::Sender<()>,
+}
+
+impl Table {
+    pub(super) async fn new() -> Self {
+        let table = Self::none().await;
+        let text = ScalarAttributeType::S;
+        let mut made = table.client.create_table().table_name(NAME);
+        for (name, kind) in [("pk", KeyType::Hash), ("sk", KeyType::Range)] {
+            let attribute = AttributeDefinition::builder().attribute_name(name);
+            let attribute = attribute.attribute_type(text.clone()).build().unwrap();
+            let key = KeySchemaElement::builder().attribute_name(name);
+            let key = key.key_type(kind).build().unwrap();
+            made = made.attribute_definitions(attribute).key_schema(key);
+        }
+        let made = made.billing_mode(BillingMode::PayPerRequest).send().await;
+        made.unwrap();
+        table
+    }
+
+    /// Starts the emulator without creating the table.
+    pub(super) async fn none() -> Self {
+        let database = dynoxide::Database::memory().unwrap();
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let endpoint = format!("http://{}", listener.local_addr().unwrap());
+        let (stop, stopped) = oneshot::channel::<()>();
+        tokio::spawn(async move {
+            let stopped = async {
+                let _ = stopped.await;
+            };
+            dynoxide::server::serve_with_shutdown(listener, database, stopped).await
+        });
+        let config = aws_sdk_dynamodb::Config::builder()
+            .behavior_version_latest()
+            .region(aws_sdk_dynamodb::config::Region::new("eu-central-1"))
+            .endpoint_url(endpoint)
+            .credentials_provider(Credentials::new("test", "test", None, None, "tests"))
+            .http_client(aws_smithy_http_client::Builder::new().build_http());
+        Self {
+            client: Client::from_conf(config.build()),
+            _stop: stop,
+        }
+    }
+
+    /// Returns a store for this table. Each returned store acts as a separate worker.
+    pub(super) fn parking(&self) -> DynamoParking {
+        DynamoParking::with(self.client.clone(), NAME.to_owned())
+    }
+}
+
+#[tokio::test]
+async fn a_table_that_is_not_there_is_named() {
+    let table = Table::none().await;
+    let error = table.parking().check().await.unwrap_err().to_string();
+    assert!(
+        error.contains("the parking table parking failed: ResourceNotFoundException"),
+        "{error}"
+    );
+    assert!(error.contains("`parking.table`"), "{error}");
+}
+
+#[tokio::test]
+async fn after_the_migration_a_lookup_finds_old_parked_keys_without_reading_their_partition() {
+    use aws_sdk_dynamodb::types::AttributeValue;
+    use hookgate_delivery::parking::backlog::store::BacklogStore as _;
+    let table = Table::new().await;
+    let parking = table.parking();
+    let remove = async |pk: &str, sk: &str| {
+        let request = table.client.delete_item().table_name(NAME);
+        let request = request
+            .key("pk", AttributeValue::S(pk.into()))
+            .key("sk", AttributeValue::S(sk.into()));
+        request.send().await.unwrap();
+    };
+    fill(&parking, "a", 1).await;
+    // An earlier release writes no marker.
+    remove("key#a", "k#").await;
+    assert!(parking.lookup("a", "").await.unwrap().may_be_parked);
+
+    parking.put_setting("enabled", "true").await.unwrap();
+    parking.overview().await.unwrap();
+    assert!(
+        !parking.lookup("a", "").await.unwrap().may_be_parked,
+        "the partition `keys` is not read"
+    );
+    parking.add_markers(drop).await.unwrap();
+    assert!(parking.lookup("a", "").await.unwrap().may_be_parked);
+}
+
+#[tokio::test]
+async fn throttling_is_reported_as_throttling() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let endpoint = format!("http://{}", listener.local_addr().unwrap());
+    let respond = async |_| {
+        let error = r#"{"__type":"com.amazonaws.dynamodb.v20120810#ProvisionedThroughputExceededException"}"#;
+        let status = http::StatusCode::BAD_REQUEST;
+        Ok::<_, http::Error>(hookgate_process::admin::response(
+            status,
+            "application/x-amz-json-1.0",
+            error,
+        ))
+    };
+    tokio::spawn(async move {
+        while let Ok((stream, _)) = listener.accept().await {
+            tokio::spawn(
+                http1::Builder::new().serve_connection(TokioIo::new(stream), service_fn(respond)),
+            );
+        }
+    });
+    let config = Table::none()
+        .await
+        .client
+        .config()
+        .to_builder()
+        .endpoint_url(endpoint);
+    let config = config.retry_config(aws_config::retry::RetryConfig::disabled());
+    let parking = DynamoParking::with(Client::from_conf(config.build()), NAME.to_owned());
+    let error = parking.check().await.unwrap_err().to_string();
+    assert!(
+        error.contains("DynamoDB is throttling requests")
+            && error.contains("raise the table's capacity"),
+        "{error}"
+    );
+}

@@ -1,0 +1,64 @@
+//! Deletes old rows from `processed_events`.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use hookgate_delivery::outcome::Failure;
+use hookgate_delivery::processed::{Horizon, Processed, ProcessedTable};
+use tokio_postgres::types::Type;
+
+use crate::{Database, STATEMENT, within};
+
+/// The maximum number of rows deleted per transaction.
+const BATCH: i64 = 5_000;
+
+const PRUNE: &str = "
+    DELETE FROM {schema}.processed_events WHERE ctid = ANY (ARRAY(
+        SELECT ctid FROM {schema}.processed_events
+        WHERE destination = $1 AND processed_at < now() - make_interval(secs => $2)
+        ORDER BY processed_at LIMIT $3 FOR UPDATE SKIP LOCKED
+    ))";
+
+impl Database {
+    /// Returns the handle to a destination's rows in `processed_events`.
+    pub fn processed(&self, destination: String) -> Processed {
+        Processed {
+            table: Arc::new(self.clone()),
+            destination,
+        }
+    }
+
+    async fn delete_processed(&self, destination: &str, seen: &Horizon) -> Result<u64, Failure> {
+        let settings = self.settings();
+        let age = settings.processed_ttl.max(settings.horizon.max(seen).sum());
+        let (statement, seconds, mut pruned) = (self.sql(PRUNE), age.as_secs_f64(), 0);
+        loop {
+            let connection = self.connection().await?;
+            let parameters = [
+                (&destination as _, Type::TEXT),
+                (&seconds as _, Type::FLOAT8),
+                (&BATCH as _, Type::INT8),
+            ];
+            let deleted =
+                within(STATEMENT, connection.execute_typed(&statement, &parameters)).await;
+            let deleted = connection.end(deleted)?;
+            pruned += deleted;
+            if deleted < BATCH.unsigned_abs() {
+                return Ok(pruned);
+            }
+        }
+    }
+}
+
+#[async_trait]
+impl ProcessedTable for Database {
+    fn objection(&self, seen: &Horizon) -> Option<String> {
+        let settings = self.settings();
+        settings.horizon.max(seen).objection(settings.processed_ttl)
+    }
+
+    async fn prune(&self, destination: &str, seen: &Horizon) -> Result<u64, Failure> {
+        self.maintain(self.delete_processed(destination, seen))
+            .await
+    }
+}

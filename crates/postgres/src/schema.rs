@@ -1,0 +1,207 @@
+//! Applies the schema migrations and checks that a database's schema is compatible with this worker.
+//!
+//! Each migration declares the oldest worker version that can still use the resulting schema, so that two releases can
+//! run concurrently. A released migration never changes.
+
+use std::fmt;
+
+use hookgate_delivery::outcome::Failure;
+use hookgate_delivery::parking::backlog::settings::ENABLED_BY_DEFAULT;
+use hookgate_sql::postgres::UNFINISHED_TABLES;
+use tokio_postgres::Client;
+use tokio_postgres::error::SqlState;
+use tokio_postgres::types::Type;
+
+use crate::{Connector, DatabaseSettings, schema_name};
+
+/// The SQL of each migration, and the oldest schema version whose workers can still use the migrated schema.
+pub(crate) const MIGRATIONS: [(&str, i32); 4] = [
+    (include_str!("migrations/1.sql"), 1),
+    (include_str!("migrations/2.sql"), 1),
+    (include_str!("migrations/3.sql"), 1),
+    (include_str!("migrations/4.sql"), 1),
+];
+
+/// The latest schema version that this worker knows.
+const VERSION: i32 = 4;
+
+/// The minimum schema version that a feature needs. After a worker upgrade, existing features keep working without a
+/// migration.
+#[derive(Debug, Clone, Copy)]
+pub enum RequiredVersion {
+    /// The version for `processed_events`, the inbox and the parking store.
+    Inbox = 1,
+    /// The version for the outbox and the SQL guard functions.
+    Outbox = 2,
+}
+
+/// The first key of the advisory lock that serializes migrations. The value is `hook` in ASCII.
+const LOCK: i32 = 0x686f_6f6b;
+
+const VERSIONS: &str = "
+    SELECT coalesce(max(version), 0), coalesce(max(works_from), 0) FROM {schema}.schema_versions";
+
+const CREATE_VERSIONS: &str = "
+    CREATE TABLE {schema}.schema_versions (
+        version integer PRIMARY KEY,
+        works_from integer NOT NULL,
+        applied_at timestamptz NOT NULL DEFAULT now()
+    )";
+
+/// The schema versions before and after a migration.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Migrated {
+    /// The version before the migration, or 0 if the tables did not exist.
+    pub from: i32,
+    /// The version after the migration.
+    pub to: i32,
+}
+
+impl fmt::Display for Migrated {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.from == self.to {
+            true => write!(f, "is already at version {}", self.to),
+            false => write!(f, "was migrated from version {} to {}", self.from, self.to),
+        }
+    }
+}
+
+pub(crate) fn named(statement: &str, schema: &str) -> String {
+    statement.replace("{schema}", &format!("\"{schema}\""))
+}
+
+impl DatabaseSettings {
+    /// Creates the schema and its tables, or upgrades them to this release's version, in one transaction. It is safe to
+    /// call this method repeatedly and concurrently.
+    ///
+    /// A new schema starts with the backlog on. In an existing schema, only the `migrate` command turns it on, because
+    /// older workers must have stopped by then.
+    pub async fn migrate(&self) -> Result<Migrated, Failure> {
+        let schema = &schema_name(&self.schema).map_err(|what| Failure::Permanent(what.into()))?;
+        let mut link = Connector::new(self.clone(), RequiredVersion::Inbox)
+            .connect()
+            .await?;
+        let transaction = link.client.transaction().await?;
+        let lock = format!(
+            "SET TRANSACTION ISOLATION LEVEL READ COMMITTED; SELECT pg_advisory_xact_lock({LOCK}, 0)"
+        );
+        transaction.batch_execute(&lock).await?;
+        // IF NOT EXISTS would require the CREATE privilege even if the objects already exist.
+        let found = "
+            SELECT current_setting('server_encoding'), EXISTS (SELECT FROM pg_namespace WHERE nspname = $1),
+                EXISTS (SELECT FROM pg_tables WHERE schemaname = $1 AND tablename = 'schema_versions')";
+        let found = transaction
+            .query_typed_one(found, &[(schema, Type::TEXT)])
+            .await?;
+        let encoding: &str = found.try_get(0)?;
+        if !matches!(encoding, "UTF8" | "SQL_ASCII") {
+            return Err(Failure::Permanent(format!(
+                "the database's encoding is {encoding}, which cannot hold every event\n\
+                 hint: use a database created with ENCODING 'UTF8'"
+            )));
+        }
+        for (column, create) in [(1, "CREATE SCHEMA {schema}"), (2, CREATE_VERSIONS)] {
+            if !found.try_get::<_, bool>(column)? {
+                transaction.batch_execute(&named(create, schema)).await?;
+            }
+        }
+        let from = version(transaction.client(), schema).await?;
+        for (version, (statements, works_from)) in (1..).zip(MIGRATIONS) {
+            if version > from {
+                let note = format!(
+                    "INSERT INTO {{schema}}.schema_versions VALUES ({version}, {works_from})"
+                );
+                let all = named(&format!("{statements}\n{note}"), schema);
+                transaction.batch_execute(&all).await?;
+            }
+        }
+        if from == 0 {
+            let enable = format!(
+                "INSERT INTO {{schema}}.backlog_settings VALUES ('{ENABLED_BY_DEFAULT}', 'true')"
+            );
+            transaction.batch_execute(&named(&enable, schema)).await?;
+        }
+        transaction.commit().await?;
+        Ok(Migrated {
+            from,
+            to: from.max(VERSION),
+        })
+    }
+}
+
+/// Returns the schema's version, or 0 if the tables do not exist. Fails if the schema requires a newer worker.
+async fn version(client: &Client, schema: &str) -> Result<i32, Failure> {
+    let row = match client.query_typed_one(&named(VERSIONS, schema), &[]).await {
+        Err(error) if error.code() == Some(&SqlState::UNDEFINED_TABLE) => return Ok(0),
+        row => row?,
+    };
+    let (version, works_from): (i32, i32) = (row.try_get(0)?, row.try_get(1)?);
+    if works_from > VERSION {
+        return Err(Failure::unavailable(format!(
+            "the schema `{schema}` is at version {version}, which needs a worker that supports version {works_from} \
+             or later; this worker supports version {VERSION}\n\
+             hint: run the release that migrated the schema"
+        )));
+    }
+    Ok(version)
+}
+
+/// Fails unless this worker can use the schema without a migration.
+pub(crate) async fn expect(
+    client: &Client,
+    schema: &str,
+    needs: RequiredVersion,
+) -> Result<(), Failure> {
+    let needs = needs as i32;
+    match version(client, schema).await? {
+        version if version < needs => Err(Failure::unavailable(format!(
+            "the schema `{schema}` is at version {version}, and this worker needs {needs}\n\
+             hint: run `{} migrate`",
+            hookgate_delivery::program::name()
+        ))),
+        _ => expect_restored(client, schema).await,
+    }
+}
+
+/// Fails during a restore, when a key's waiting events may still be missing, and a write could make the restore fail.
+async fn expect_restored(client: &Client, schema: &str) -> Result<(), Failure> {
+    let tables =
+        "parked_(keys|events)|parking_(progress|audit)|backlog_(keys|events|totals|settings)";
+    let unfinished = client
+        .query_typed(
+            UNFINISHED_TABLES,
+            &[(&schema, Type::TEXT), (&tables, Type::TEXT)],
+        )
+        .await?;
+    if unfinished.is_empty() {
+        return Ok(());
+    }
+    Err(Failure::unavailable(format!(
+        "the schema `{schema}` has not been restored completely\nhint: wait for `pg_restore`, or repeat it"
+    )))
+}
+
+/// Fails unless the role can read and modify the given tables.
+pub(crate) async fn expect_rights(
+    client: &Client,
+    schema: &str,
+    tables: &[&str],
+) -> Result<(), Failure> {
+    let lacking = "
+        SELECT quote_ident(current_user), string_agg(privilege || ' on ' || name, ', ')
+        FROM unnest($2) name, unnest(ARRAY['SELECT', 'INSERT', 'UPDATE', 'DELETE']) privilege
+        WHERE NOT has_table_privilege(format('%I.%I', $1, name), privilege)";
+    let row = client
+        .query_typed_one(
+            lacking,
+            &[(&schema, Type::TEXT), (&tables, Type::TEXT_ARRAY)],
+        )
+        .await?;
+    let (role, lacking): (&str, Option<&str>) = (row.try_get(0)?, row.try_get(1)?);
+    lacking.map_or(Ok(()), |lacking| {
+        Err(Failure::unavailable(format!(
+            "the role {role} lacks {lacking}\n\
+             hint: GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA {schema} TO {role}"
+        )))
+    })
+}

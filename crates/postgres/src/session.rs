@@ -1,0 +1,100 @@
+//! Runs statements for the parking store, the outbox and merges on one connection, each with a timeout. Dropping a
+//! session rolls back its transaction.
+
+use std::time::Duration;
+
+use hookgate_delivery::outcome::Failure;
+use tokio_postgres::Row;
+use tokio_postgres::types::{ToSql, Type};
+
+use crate::{Connection, Database, STATEMENT, within};
+
+/// Starts a transaction that does not depend on the database's defaults. It uses READ COMMITTED so that row locks
+/// control concurrency, has an idle timeout so that a frozen worker loses its locks, and commits durably.
+const BEGIN: &str = "
+    BEGIN ISOLATION LEVEL READ COMMITTED;
+    SET LOCAL idle_in_transaction_session_timeout = '10s';
+    SELECT {schema}.commit_durably()";
+
+/// A statement parameter that knows its PostgreSQL type. Unprepared statements need the type of each parameter.
+pub trait Parameter: ToSql + Sync {
+    /// Returns the parameter's PostgreSQL type.
+    fn kind(&self) -> Type;
+}
+
+macro_rules! parameters {
+    ($($rust:ty => $kind:ident),*) => {
+        $(impl Parameter for $rust {
+            fn kind(&self) -> Type {
+                Type::$kind
+            }
+        })*
+    };
+}
+
+parameters!(&str => TEXT, String => TEXT, &[String] => TEXT_ARRAY, Vec<&str> => TEXT_ARRAY, Vec<Option<String>> => TEXT_ARRAY, Vec<&[u8]> => BYTEA_ARRAY,
+    Vec<Option<i64>> => INT8_ARRAY, i64 => INT8, f64 => FLOAT8, Option<f64> => FLOAT8, bool => BOOL);
+
+/// A connection from the pool, with an optional transaction.
+pub struct Session<'a> {
+    database: &'a Database,
+    connection: Connection,
+}
+
+impl<'a> Session<'a> {
+    /// Acquires a connection for reading, without starting a transaction.
+    pub async fn open(database: &'a Database) -> Result<Self, Failure> {
+        let connection = database.connection().await?;
+        Ok(Self {
+            database,
+            connection,
+        })
+    }
+
+    /// Acquires a connection and starts a transaction.
+    pub async fn begin(database: &'a Database) -> Result<Self, Failure> {
+        let session = Self::open(database).await?;
+        within(
+            STATEMENT,
+            session.connection.batch_execute(&database.sql(BEGIN)),
+        )
+        .await?;
+        Ok(session)
+    }
+
+    /// Runs a statement with the default timeout, and returns its rows.
+    pub async fn rows(&self, sql: &str, with: &[&dyn Parameter]) -> Result<Vec<Row>, Failure> {
+        self.rows_within(STATEMENT, sql, with).await
+    }
+
+    /// Runs a statement with the timeout `limit`, and returns its rows.
+    pub async fn rows_within(
+        &self,
+        limit: Duration,
+        sql: &str,
+        with: &[&dyn Parameter],
+    ) -> Result<Vec<Row>, Failure> {
+        let with: Vec<_> = with
+            .iter()
+            .map(|value| (*value as _, value.kind()))
+            .collect();
+        let sql = self.database.sql(sql);
+        within(limit, Box::pin(self.connection.query_typed(&sql, &with))).await
+    }
+
+    /// Runs a statement and returns whether it produced any rows.
+    pub async fn any(&self, sql: &str, with: &[&dyn Parameter]) -> Result<bool, Failure> {
+        Ok(!self.rows(sql, with).await?.is_empty())
+    }
+
+    /// Puts the connection back in the pool and returns `result`. The session must not have an open transaction.
+    pub fn close<T>(self, result: T) -> Result<T, Failure> {
+        self.connection.end(Ok(result))
+    }
+
+    /// Commits the transaction, puts the connection back in the pool, and returns `result`.
+    pub async fn commit<T>(self, result: T) -> Result<T, Failure> {
+        within(STATEMENT, self.connection.batch_execute("COMMIT")).await?;
+        self.close(result)
+    }
+}

@@ -1,0 +1,344 @@
+//! Tests URL parsing, connections, migrations and pruning against real PostgreSQL servers.
+
+use hookgate_backends::postgres::Postgres;
+use hookgate_delivery::processed::{Horizon, ProcessedTable as _};
+use tokio_postgres::config::SslMode;
+
+use super::testing::{create_first_schema, migrated, migrated_at};
+use super::*;
+
+/// Returns the error message from a failed attempt to connect to `url`.
+async fn refusal(url: &str) -> String {
+    let database = Database::new(DatabaseSettings::from_url(url).unwrap());
+    match database.connection().await.map(drop) {
+        Err(Failure::Unavailable { reason, .. }) => reason,
+        other => panic!("{url}: {other:?}"),
+    }
+}
+
+#[test]
+fn only_this_machine_is_reached_without_tls_unless_the_url_says_so() {
+    for (url, modes) in [
+        ("postgres://localhost/a", &[SslMode::Disable][..]),
+        (
+            "\u{feff} PostgreSQL://u:p@[::1]:7/a\r\n",
+            &[SslMode::Disable],
+        ),
+        ("postgres:///a", &[SslMode::Disable]),
+        ("postgres:///a?sslmode=require", &[SslMode::Disable]),
+        ("postgres:///a?host=db.example", &[SslMode::Require]),
+        (
+            "postgres://localhost/a?hostaddr=10.0.0.1",
+            &[SslMode::Require],
+        ),
+        (
+            "postgres://127.0.0.1,db.example:6432/a",
+            &[SslMode::Disable, SslMode::Require],
+        ),
+        (
+            "postgres://db.example/a?sslmode=disable",
+            &[SslMode::Disable],
+        ),
+        (
+            "postgres://localhost/a?sslmode=verify-full&sslrootcert=system",
+            &[SslMode::Require],
+        ),
+    ] {
+        let hosts = DatabaseSettings::from_url(url).unwrap().hosts;
+        let found: Vec<_> = hosts.iter().map(Config::get_ssl_mode).collect();
+        assert_eq!(
+            (&*found, hosts[0].get_dbname()),
+            (modes, Some("a")),
+            "{url}"
+        );
+    }
+}
+
+#[test]
+fn a_bad_url_is_told_without_its_password() {
+    for (url, expected) in [
+        ("mysql://u:hunter2@h/a", "must start with postgres://"),
+        ("postgres://u:a@hunter2@h/a", "as %40"),
+        ("postgres://u:hunter2@h:99999/a", "option `port`"),
+        (
+            "postgres://u:hunter2@h/a?sslrootcert=env:NO_SUCH_BUNDLE",
+            "variable is not set",
+        ),
+        (
+            "postgres://u:hunter2@h/a?sslrootcert=env:PATH",
+            "contains no valid certificates",
+        ),
+        ("postgres://u:hunter2/a", "option `port`"),
+        (
+            "postgres://u:hunter2@h/a?schema=public",
+            "unknown option `schema`",
+        ),
+        (
+            "postgres://u:hunter2@h/a?sslrootcert=no%20such.pem",
+            "file no such.pem",
+        ),
+        (
+            "postgres://u:hunter2@h/a?sslrootcert=Cargo.toml",
+            "contains no valid certificates",
+        ),
+    ] {
+        let said = DatabaseSettings::from_url(url).unwrap_err().to_string();
+        assert!(
+            said.contains(expected) && !said.contains("hunter2"),
+            "{url}: {said}"
+        );
+    }
+    let settings =
+        DatabaseSettings::from_url("postgres://h:7/a?user=me@server&password=p@ss").unwrap();
+    let host = &settings.hosts[0];
+    assert_eq!(
+        (
+            &*settings::place(host),
+            host.get_user(),
+            host.get_password()
+        ),
+        ("h:7", Some("me@server"), Some(&b"p@ss"[..]))
+    );
+    let settings = DatabaseSettings::from_url("postgres://u:a/b?c=d@h/a").unwrap();
+    assert_eq!(settings.hosts[0].get_password().unwrap(), b"a/b?c=d");
+    let settings = DatabaseSettings::from_url("postgres://u:hunter2?/@h/a").unwrap();
+    assert_eq!(settings.hosts[0].get_password().unwrap(), b"hunter2?/");
+    let shown = format!("{settings:?}");
+    assert!(
+        !shown.contains("hunter2") && !shown.contains("104, 117"),
+        "{shown}"
+    );
+}
+
+#[test]
+fn names_are_read_as_sql_reads_them_and_nothing_else_gets_into_a_statement() {
+    for (written, read) in [
+        (" Credit() ", r#""public"."credit""#),
+        (r#"Shop."onEvent""#, r#""shop"."onEvent""#),
+    ] {
+        assert_eq!(function_name(written).unwrap(), read);
+    }
+    assert_eq!(schema_name(" Events ").unwrap(), "events");
+    for written in [
+        "",
+        "a.b.c",
+        "a(event)",
+        "a; b",
+        r#""a""b""#,
+        "1a",
+        &"a".repeat(64),
+    ] {
+        assert!(
+            function_name(written).is_err() && schema_name(written).is_err(),
+            "{written}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn the_server_is_verified_and_the_password_asked_for() {
+    let made = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
+    let (certificate, key) = (made.cert.pem(), made.signing_key.serialize_pem());
+    let files = [("server.crt", &*certificate), ("server.key", &*key)];
+    let server = Postgres::start("ssl = on", &files).unwrap();
+    let (sql, _) = migrated_at(&server).await;
+    sql.ask("CREATE ROLE guarded LOGIN SUPERUSER PASSWORD 'hunter2'")
+        .await;
+    let roots = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(
+        &roots,
+        format!("\u{feff}{}", certificate.replace('\n', "\r\n")),
+    )
+    .unwrap();
+    let (port, trust) = (
+        server.port(),
+        format!("sslrootcert={}", roots.path().display()),
+    );
+    let url = format!(
+        "postgres://guarded:hunter2@localhost:{port}/{}?{trust}",
+        sql.name
+    );
+    let database = Database::new(DatabaseSettings::from_url(&url).unwrap());
+    let _connection = database.connection().await.unwrap();
+    let encrypted =
+        "SELECT ssl FROM pg_stat_ssl JOIN pg_stat_activity USING (pid) WHERE usename = 'guarded'";
+    assert_eq!(sql.ask(encrypted).await, "t");
+    for (from, to, expected) in [
+        (&*trust, "sslmode=verify-full", "as `sslrootcert=FILE`"),
+        ("localhost", "127.0.0.1", "not valid for name"),
+        (
+            "hunter2",
+            "hunter22",
+            "(SQLSTATE 28P01)\nhint: check the URL's user",
+        ),
+        (
+            ":hunter2",
+            "",
+            "password missing\nhint: check the URL's user",
+        ),
+        ("/test_", "/no_", "hint: create the database"),
+    ] {
+        let said = refusal(&url.replace(from, to)).await;
+        assert!(
+            said.contains(expected) && !said.contains("hunter2"),
+            "{said}"
+        );
+    }
+    let said = refusal(&(Postgres::shared().url("postgres") + "?sslmode=require")).await;
+    assert!(said.contains("add `sslmode=disable`"), "{said}");
+}
+
+#[tokio::test]
+async fn a_host_that_is_silent_does_not_hide_the_next() {
+    let (sql, _) = migrated().await;
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let silent = silent.local_addr().unwrap();
+    let url = sql.url.replace('@', &format!("@{silent},")) + "?connect_timeout=2";
+    let database = Database::new(DatabaseSettings::from_url(&url).unwrap());
+    database.check(&["processed_events"]).await.unwrap();
+    let said = refusal(&format!("postgres://{silent}/a?connect_timeout=1")).await;
+    assert_eq!(
+        said,
+        format!("cannot connect to PostgreSQL at {silent}: no response within 1s")
+    );
+}
+
+#[test]
+fn a_released_migration_never_changes() {
+    let digests = schema::MIGRATIONS.map(|(statements, _)| {
+        let digest = ring::digest::digest(&ring::digest::SHA256, statements.as_bytes());
+        data_encoding::HEXLOWER.encode(&digest.as_ref()[..8])
+    });
+    assert_eq!(
+        digests,
+        [
+            "9d12520d38714733",
+            "e18e49941c974f1c",
+            "bf594829edf61a29",
+            "0405451b0e86b7a7"
+        ],
+        "add a migration instead"
+    );
+}
+
+#[tokio::test]
+async fn the_first_schema_serves_what_it_served_and_is_migrated_with_its_rows() {
+    let sql = Postgres::shared().database().await.unwrap();
+    create_first_schema(&sql).await;
+    sql.ask("SELECT hookgate.is_first('e1', 'a')").await;
+    let settings = DatabaseSettings::from_url(&sql.url).unwrap();
+    Database::new(settings.clone())
+        .check(&["webhook_events"])
+        .await
+        .unwrap();
+    let later = Database::needing(settings.clone(), RequiredVersion::Outbox);
+    let said = later.check(&[]).await.unwrap_err().to_string();
+    assert!(
+        said.contains("is at version 1, and this worker needs 2"),
+        "{said}"
+    );
+    assert_eq!(settings.migrate().await, Ok(Migrated { from: 1, to: 4 }));
+    later.check(&["outbox"]).await.unwrap();
+    let kept = "SELECT hookgate.is_first('e1', 'a'), max(works_from) FROM hookgate.schema_versions";
+    assert_eq!(sql.ask(kept).await, "f|1");
+}
+
+#[tokio::test]
+async fn of_migrations_at_once_one_applies() {
+    let sql = Postgres::shared().database().await.unwrap();
+    let mut settings = DatabaseSettings::from_url(&sql.url).unwrap();
+    settings.schema = "user".into();
+    let all = futures_util::future::try_join_all((0..4).map(|_| settings.migrate()));
+    let mut all: Vec<_> = all
+        .await
+        .unwrap()
+        .iter()
+        .map(|done| (done.from, done.to))
+        .collect();
+    all.sort_unstable();
+    assert_eq!(all, [(0, 4), (4, 4), (4, 4), (4, 4)]);
+    Database::new(settings)
+        .check(&["webhook_events"])
+        .await
+        .unwrap();
+}
+
+#[tokio::test]
+async fn a_migration_that_fails_leaves_nothing() {
+    let server = Postgres::shared();
+    let sql = server.database().await.unwrap();
+    sql.ask("CREATE SCHEMA hookgate; CREATE TABLE hookgate.parked_keys ()")
+        .await;
+    let latin = format!("{}_latin", sql.name);
+    sql.ask(&format!(
+        "CREATE DATABASE {latin} ENCODING 'LATIN1' TEMPLATE template0"
+    ))
+    .await;
+    for (name, expected) in [
+        (&sql.name, "\"parked_keys\" already exists"),
+        (&latin, "encoding is LATIN1"),
+    ] {
+        let settings = DatabaseSettings::from_url(&server.url(name)).unwrap();
+        let said = settings.migrate().await.unwrap_err().to_string();
+        assert!(said.contains(expected), "{said}");
+    }
+    let tables = "SELECT tablename FROM pg_tables WHERE schemaname = 'hookgate'";
+    assert_eq!(sql.ask(tables).await, "parked_keys");
+}
+
+#[tokio::test]
+async fn a_later_schema_is_used_unless_it_has_left_this_worker_behind() {
+    let (sql, settings) = migrated().await;
+    sql.ask("INSERT INTO hookgate.schema_versions VALUES (5, 4)")
+        .await;
+    assert_eq!(settings.migrate().await, Ok(Migrated { from: 5, to: 5 }));
+    Database::new(settings.clone()).check(&[]).await.unwrap();
+    sql.ask("INSERT INTO hookgate.schema_versions VALUES (6, 5)")
+        .await;
+    let said = refusal(&sql.url).await;
+    assert!(
+        said.contains("is at version 6, which needs a worker that supports version 5"),
+        "{said}"
+    );
+    assert_eq!(settings.migrate().await.unwrap_err().to_string(), said);
+}
+
+#[tokio::test]
+async fn rows_are_pruned_past_the_ttl_and_past_what_can_bring_their_events_again() {
+    let (sql, settings) = migrated().await;
+    sql.ask(
+        "INSERT INTO hookgate.processed_events
+         SELECT days || ' ' || n, name, now() - make_interval(days => days)
+         FROM (VALUES ('a', 89, 1), ('a', 91, 2), ('a', 200, 12000), ('other', 200, 3)) rows (name, days, count),
+            generate_series(1, count) n",
+    )
+    .await;
+    let table = Database::new(settings);
+    let long_parked = Horizon {
+        parking_age: Duration::from_hours(41 * 24),
+        ..Horizon::ZERO
+    };
+    assert_eq!(table.prune("a", &long_parked).await, Ok(12_000));
+    assert_eq!(table.prune("a", &Horizon::ZERO).await, Ok(2));
+    let left = "SELECT destination, count(*) FROM hookgate.processed_events GROUP BY 1 ORDER BY 1";
+    assert_eq!(sql.ask(left).await, "a|1\nother|3");
+}
+
+#[tokio::test]
+async fn body_json_reads_the_json_that_a_cast_rejects() {
+    let (sql, _) = migrated().await;
+    for (body, expected) in [
+        (r#"{"a":"x\u0000y"}"#, "x\u{fffd}y"),
+        (r#"{"a":"\\u0000\\\u0000"}"#, "\\u0000\\\u{fffd}"),
+        (
+            r#"{"a":"\uD83D\ude00 \ud83d \uDE00\ud83d\ud83d\ude00"}"#,
+            "😀 \u{fffd} \u{fffd}\u{fffd}😀",
+        ),
+        ("\u{feff}{\"a\":\"é\"}", "é"),
+    ] {
+        let query = format!("SELECT hookgate.body_json(convert_to($j${body}$j$, 'UTF8'))->>'a'");
+        assert_eq!(sql.ask(&query).await, expected, "{body}");
+    }
+    let large = r#"SELECT length(hookgate.body_json(convert_to('"' || repeat('\ud83d\ude00\u0000', 50000) || '"', 'UTF8')) #>> '{}')"#;
+    assert_eq!(sql.ask(large).await, "100000");
+}

@@ -1,0 +1,89 @@
+//! Combines concurrent queue operations into batch requests. Each caller waits for the result of its entry, so the
+//! messages of one ordering key are still deleted one at a time.
+
+use std::time::Duration;
+
+use hookgate_delivery::broker::{BATCH, BrokerError};
+use tokio::sync::{mpsc, oneshot};
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+
+/// The maximum time that a batch waits for more entries. A batch waits only while another request is in flight.
+const LINGER: Duration = Duration::from_millis(1);
+
+/// The result for one entry of a batch.
+pub(crate) type EntryResult = Result<(), BrokerError>;
+
+/// Batches calls of one SQS operation. The channel is unbounded, but never holds more entries than there are messages
+/// in flight.
+pub(crate) struct Batcher<T>(mpsc::UnboundedSender<(T, oneshot::Sender<EntryResult>)>);
+
+impl<T: Send + 'static> Batcher<T> {
+    /// Spawns the task that sends batches. `send` must return one result per entry, in the same order.
+    pub fn start<F>(send: impl Fn(Vec<T>) -> F + Send + 'static) -> Self
+    where
+        F: Future<Output = Vec<EntryResult>> + Send + 'static,
+    {
+        let (sender, mut calls) = mpsc::unbounded_channel::<(T, oneshot::Sender<EntryResult>)>();
+        tokio::spawn(async move {
+            let (mut requests, mut batch) = (JoinSet::new(), Vec::new());
+            while calls.recv_many(&mut batch, BATCH).await > 0 {
+                let mut linger = std::pin::pin!(sleep(LINGER));
+                while requests.try_join_next().is_some() {}
+                while batch.len() < BATCH && !requests.is_empty() {
+                    tokio::select! {
+                        biased;
+                        Some(call) = calls.recv() => batch.push(call),
+                        _ = requests.join_next() => {}
+                        () = &mut linger => break,
+                    }
+                }
+                let (entries, callers): (Vec<_>, Vec<_>) = batch.drain(..).unzip();
+                let answers = send(entries);
+                requests.spawn(async move {
+                    for (caller, answer) in callers.into_iter().zip(answers.await) {
+                        let _ = caller.send(answer);
+                    }
+                });
+            }
+        });
+        Self(sender)
+    }
+
+    /// Adds an entry to the next batch and waits for the entry's result.
+    pub async fn call(&self, entry: T) -> EntryResult {
+        let (caller, answer) = oneshot::channel();
+        let _ = self.0.send((entry, caller));
+        answer
+            .await
+            .unwrap_or_else(|_| Err(BrokerError::Unavailable("no response".into())))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::future::join_all;
+    use tokio::time::Instant;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn calls_share_requests_get_their_own_answers_and_a_lone_one_does_not_wait() {
+        let batches = Batcher::start(|entries: Vec<u32>| async move {
+            sleep(Duration::from_secs(1)).await;
+            let answer = |n| Err(BrokerError::Lost(format!("{n} of {}", entries.len())));
+            entries.iter().map(answer).collect()
+        });
+        for (n, answer) in join_all((0..23).map(|n| batches.call(n)))
+            .await
+            .into_iter()
+            .enumerate()
+        {
+            let expected = format!(" {n} of {}", if n < 20 { 10 } else { 3 });
+            assert!(answer.unwrap_err().to_string().ends_with(&expected));
+        }
+        let began = Instant::now();
+        batches.call(0).await.unwrap_err();
+        assert_eq!(began.elapsed(), Duration::from_secs(1));
+    }
+}

@@ -1,0 +1,6 @@
+//! The worker's AWS client settings and its SQS consumer.
+
+mod batch;
+pub mod client;
+pub mod queue_limits;
+pub mod sqs;

@@ -1,0 +1,426 @@
+//! A client for an SQS FIFO queue. It works with Amazon SQS and with the gateway's embedded queue, which speaks the
+//! same protocol.
+
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use aws_config::SdkConfig;
+use aws_config::retry::RetryConfig;
+use aws_sdk_sqs::Client;
+use aws_sdk_sqs::error::{ProvideErrorMetadata, SdkError};
+use aws_sdk_sqs::types::{
+    BatchResultErrorEntry, ChangeMessageVisibilityBatchRequestEntry,
+    DeleteMessageBatchRequestEntry, Message as SqsMessage, MessageSystemAttributeName as System,
+    QueueAttributeName,
+};
+use bytes::Bytes;
+use data_encoding::BASE64;
+use hookgate_aws::queue_region;
+use hookgate_delivery::broker::{BATCH, Broker, BrokerError, Pulled, Receipt};
+use hookgate_delivery::event::Event;
+use hookgate_delivery::outcome::chain;
+use hookgate_message::Message;
+use hookgate_net::proxy::Proxy;
+use tokio::sync::{Mutex, Semaphore};
+use tokio::time::Instant;
+
+use crate::batch::{Batcher, EntryResult};
+use crate::client::{AccessKey, ClientSettings};
+
+/// The long polling time in seconds. This is the maximum that `ReceiveMessage` allows.
+const WAIT: i32 = 20;
+/// The time that a response may take in addition to the long polling time.
+const SILENCE: Duration = Duration::from_secs(10);
+/// How long the queue's retention period is cached.
+const RETENTION_TTL: Duration = Duration::from_mins(1);
+
+/// The location and visibility timeout of a queue.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct QueueSettings {
+    /// The queue's URL.
+    pub url: String,
+    /// The AWS region. `None` uses the region from the environment.
+    pub region: Option<String>,
+    /// The endpoint URL. `None` uses the default AWS endpoint.
+    pub endpoint: Option<String>,
+    /// The visibility timeout of received messages.
+    pub visibility: Duration,
+}
+
+impl QueueSettings {
+    /// Creates settings whose region and endpoint are derived from the URL. A queue outside AWS gets the region
+    /// `us-east-1`.
+    pub fn at(url: &str, visibility: Duration) -> Self {
+        let endpoint = url.parse::<http::Uri>().ok().and_then(|uri| {
+            let (host, scheme, authority) = (uri.host()?, uri.scheme()?, uri.authority()?);
+            let is_aws = host.ends_with(".amazonaws.com") || host.ends_with(".amazonaws.com.cn");
+            (!is_aws).then(|| format!("{scheme}://{authority}"))
+        });
+        let region = url_region(url).or_else(|| endpoint.as_ref().map(|_| "us-east-1"));
+        Self {
+            url: url.to_owned(),
+            region: region.map(str::to_owned),
+            endpoint,
+            visibility,
+        }
+    }
+
+    /// Overrides the region and the endpoint. `None` keeps the current value.
+    #[must_use]
+    pub fn with(self, region: Option<String>, endpoint: Option<String>) -> Self {
+        Self {
+            region: region.or(self.region),
+            endpoint: endpoint.or(self.endpoint),
+            ..self
+        }
+    }
+
+    /// Returns the value of `AWS_REGION`, unless the URL contains a region.
+    #[doc(hidden)]
+    pub fn ambient_region(url: &str) -> Option<String> {
+        std::env::var("AWS_REGION")
+            .ok()
+            .filter(|_| url_region(url).is_none())
+    }
+
+    /// Returns the configuration of the queue's client. The SDK rejects a custom endpoint if the environment selects
+    /// FIPS or dual-stack endpoints, so only one of the two is kept.
+    #[doc(hidden)]
+    pub fn client_config(&self, shared: &SdkConfig) -> aws_sdk_sqs::Config {
+        let mut config = aws_sdk_sqs::config::Builder::from(shared);
+        let is_selected = shared.use_fips() == Some(true) || shared.use_dual_stack() == Some(true);
+        if is_selected && self.endpoint.is_some() {
+            if self.has_derived_aws_endpoint() {
+                config.set_endpoint_url(None);
+            } else {
+                config = config.use_fips(false).use_dual_stack(false);
+            }
+        }
+        config.build()
+    }
+
+    /// Returns whether the queue is at AWS and its endpoint is the one that [`Self::at`] derives from the URL.
+    fn has_derived_aws_endpoint(&self) -> bool {
+        queue_region(&self.url).is_some()
+            && self.endpoint == Self::at(&self.url, self.visibility).endpoint
+    }
+}
+
+/// Returns the region in a queue's URL. Compatible services also use hosts of the form `sqs.REGION.DOMAIN`.
+fn url_region(url: &str) -> Option<&str> {
+    queue_region(url).or_else(|| url.strip_prefix("https://sqs.")?.split('.').next())
+}
+
+/// A queue's redrive policy and retention period.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Redrive {
+    /// The number of receives after which a message is moved to the dead-letter queue.
+    pub max_receives: u64,
+    /// How long the queue retains a message.
+    pub retention: Duration,
+}
+
+/// A client for one SQS FIFO queue.
+pub struct Sqs {
+    deletions: Batcher<Receipt>,
+    hidings: Batcher<(Receipt, Duration)>,
+    /// Whether the last pull succeeded. While this is false, pulls do not use long polling, so that the worker learns
+    /// immediately when it is ready.
+    answers: AtomicBool,
+    /// Allows only one long poll at a time. SQS continues a long poll after the worker has exited, and increases the
+    /// receive count of any messages that the poll returns.
+    long_poll: Semaphore,
+    /// The latest known retention period, and when the queue was last asked for it.
+    retention: Mutex<(Option<Duration>, Option<Instant>)>,
+    client: Client,
+    settings: QueueSettings,
+}
+
+impl Sqs {
+    /// Creates a client. Without an access key, the client uses the default AWS credential chain.
+    pub async fn new(settings: QueueSettings, key: Option<AccessKey>) -> Self {
+        Self::through(settings, key, None).await
+    }
+
+    /// Like [`Self::new`], with `aws.proxy`.
+    #[doc(hidden)]
+    pub async fn through(
+        settings: QueueSettings,
+        key: Option<AccessKey>,
+        proxy: Option<Proxy>,
+    ) -> Self {
+        let calls = ClientSettings {
+            region: settings.region.as_deref(),
+            endpoint: settings.endpoint.as_deref(),
+            key,
+            timeout: Duration::from_secs(WAIT.unsigned_abs().into()) + SILENCE,
+            // The engine retries failed calls itself.
+            retry: RetryConfig::disabled(),
+        };
+        let client = Client::from_conf(settings.client_config(&calls.config_through(proxy).await));
+        let (sqs, url) = (client.clone(), settings.url.clone());
+        let deletions = Batcher::start(move |entries| delete(sqs.clone(), url.clone(), entries));
+        let (sqs, url) = (client.clone(), settings.url.clone());
+        let hidings = Batcher::start(move |entries| hide(sqs.clone(), url.clone(), entries));
+        Self {
+            deletions,
+            hidings,
+            answers: AtomicBool::new(false),
+            long_poll: Semaphore::new(1),
+            retention: Mutex::default(),
+            client,
+            settings,
+        }
+    }
+
+    async fn attributes(&self) -> Result<HashMap<QueueAttributeName, String>, BrokerError> {
+        let asked = self
+            .client
+            .get_queue_attributes()
+            .queue_url(&self.settings.url);
+        let answer = asked.attribute_names(QueueAttributeName::All).send().await;
+        let attributes = answer.map_err(|error| failed(&error))?.attributes;
+        Ok(attributes.unwrap_or_default())
+    }
+
+    /// Queries the queue's message retention period. Returns zero if the queue does not report one.
+    pub async fn retention(&self) -> Result<Duration, BrokerError> {
+        Ok(retention(&self.attributes().await?).unwrap_or_default())
+    }
+
+    /// Checks that the queue is accessible, and returns its redrive policy if it has one.
+    pub async fn check(&self) -> Result<Option<Redrive>, BrokerError> {
+        Ok(redrive(&self.attributes().await?))
+    }
+}
+
+fn retention(attributes: &HashMap<QueueAttributeName, String>) -> Option<Duration> {
+    let seconds = attributes.get(&QueueAttributeName::MessageRetentionPeriod)?;
+    seconds.parse().ok().map(Duration::from_secs)
+}
+
+fn redrive(attributes: &HashMap<QueueAttributeName, String>) -> Option<Redrive> {
+    let policy = attributes.get(&QueueAttributeName::RedrivePolicy)?;
+    let policy: serde_json::Value = policy.parse().ok()?;
+    let count = &policy["maxReceiveCount"];
+    Some(Redrive {
+        max_receives: count.as_u64().or_else(|| count.as_str()?.parse().ok())?,
+        retention: retention(attributes)?,
+    })
+}
+
+/// Converts a duration to seconds. Rounds up, so that a message stays invisible at least as long as the engine assumes.
+fn seconds(hidden: Duration) -> i32 {
+    i32::try_from(hidden.as_millis().div_ceil(1_000)).unwrap_or(i32::MAX)
+}
+
+async fn delete(sqs: Client, url: String, receipts: Vec<Receipt>) -> Vec<EntryResult> {
+    let count = receipts.len();
+    let entries = receipts.into_iter().enumerate().flat_map(|(n, receipt)| {
+        DeleteMessageBatchRequestEntry::builder()
+            .id(n.to_string())
+            .receipt_handle(receipt)
+            .build()
+    });
+    let asked = sqs.delete_message_batch().queue_url(url);
+    match asked.set_entries(Some(entries.collect())).send().await {
+        Ok(told) => answers(
+            count,
+            told.successful.iter().map(|entry| &entry.id),
+            &told.failed,
+        ),
+        Err(error) => vec![Err(failed(&error)); count],
+    }
+}
+
+async fn hide(sqs: Client, url: String, receipts: Vec<(Receipt, Duration)>) -> Vec<EntryResult> {
+    let count = receipts.len();
+    let entries = receipts
+        .into_iter()
+        .enumerate()
+        .flat_map(|(n, (receipt, hidden))| {
+            let entry = ChangeMessageVisibilityBatchRequestEntry::builder().id(n.to_string());
+            entry
+                .receipt_handle(receipt)
+                .visibility_timeout(seconds(hidden))
+                .build()
+        });
+    let asked = sqs.change_message_visibility_batch().queue_url(url);
+    match asked.set_entries(Some(entries.collect())).send().await {
+        Ok(told) => answers(
+            count,
+            told.successful.iter().map(|entry| &entry.id),
+            &told.failed,
+        ),
+        Err(error) => vec![Err(failed(&error)); count],
+    }
+}
+
+/// Returns the result for each entry of a batch. Errors include only the error code, because the error message may
+/// contain the receipt handle.
+fn answers<'a>(
+    count: usize,
+    done: impl Iterator<Item = &'a String>,
+    refused: &[BatchResultErrorEntry],
+) -> Vec<EntryResult> {
+    let done: Vec<usize> = done.flat_map(|id| id.parse()).collect();
+    let answer = |n: usize| {
+        if done.contains(&n) {
+            return Ok(());
+        }
+        let refusal = refused.iter().find(|entry| entry.id.parse() == Ok(n));
+        let code = refusal
+            .map_or("no response", |entry| &entry.code)
+            .to_owned();
+        let lost = [
+            "ReceiptHandleIsInvalid",
+            "InvalidParameterValue",
+            "MessageNotInflight",
+        ];
+        Err(match lost.iter().any(|lost| code.ends_with(lost)) {
+            true => BrokerError::Lost(code),
+            false => BrokerError::Unavailable(code),
+        })
+    };
+    (0..count).map(answer).collect()
+}
+
+/// Converts an SDK error. The result includes nothing from the request, because a receipt handle is as sensitive as a
+/// credential.
+pub fn failed<E, R>(error: &SdkError<E, R>) -> BrokerError
+where
+    E: ProvideErrorMetadata + std::error::Error + 'static,
+    R: std::fmt::Debug,
+{
+    let code = error.code().unwrap_or_default();
+    BrokerError::Unavailable(match error.as_service_error() {
+        Some(_) => format!("{code}: {}", error.message().unwrap_or("no error message")),
+        None => chain(error),
+    })
+}
+
+fn read(message: SqsMessage) -> Option<Pulled> {
+    let receipt = message.receipt_handle?;
+    let system = message.attributes.unwrap_or_default();
+    let text = |name: System| system.get(&name).cloned().unwrap_or_default();
+    let attributes = message.message_attributes.unwrap_or_default();
+    let attributes = attributes.into_iter().filter_map(|(name, value)| {
+        // The gateway never writes binary attributes, but a message from another producer must be parked with all of
+        // its data.
+        let binary = value
+            .binary_value
+            .map(|bytes| BASE64.encode(bytes.as_ref()));
+        Some((name.into(), value.string_value.or(binary)?))
+    });
+    let body = message.body.unwrap_or_default();
+    let group = text(System::MessageGroupId);
+    let of = Message {
+        deduplication_id: text(System::MessageDeduplicationId),
+        group_id: group,
+        attributes: attributes.collect(),
+        body: Bytes::new(),
+    };
+    let receives = text(System::ApproximateReceiveCount).parse().unwrap_or(1);
+    let sequence = text(System::SequenceNumber);
+    Some(Pulled {
+        event: Event::new(of, body, &sequence, receives),
+        receipt,
+    })
+}
+
+impl Broker for Sqs {
+    async fn pull(&self, max: usize) -> Result<Vec<Pulled>, BrokerError> {
+        let long_poll = self.long_poll.try_acquire();
+        let may_wait = long_poll.is_ok() && self.answers.load(Ordering::Relaxed);
+        let asked = self
+            .client
+            .receive_message()
+            .queue_url(&self.settings.url)
+            .max_number_of_messages(i32::try_from(max.clamp(1, BATCH)).unwrap_or(1))
+            .visibility_timeout(seconds(self.settings.visibility))
+            .wait_time_seconds(if may_wait { WAIT } else { 0 })
+            .message_attribute_names("All")
+            .message_system_attribute_names(System::All);
+        let answer = asked.send().await;
+        self.answers.store(answer.is_ok(), Ordering::Relaxed);
+        let answer = answer.map_err(|error| failed(&error))?;
+        let messages = answer.messages.unwrap_or_default();
+        Ok(messages.into_iter().filter_map(read).collect())
+    }
+
+    async fn hide(&self, receipt: &str, hidden: Duration) -> Result<(), BrokerError> {
+        self.hidings.call((receipt.to_owned(), hidden)).await
+    }
+
+    async fn retention_period(&self) -> Option<Duration> {
+        let (known, asked) = &mut *self.retention.lock().await;
+        if asked.is_none_or(|asked| asked.elapsed() >= RETENTION_TTL) {
+            let attributes = self.attributes().await.ok();
+            *known = attributes.as_ref().and_then(retention).or(*known);
+            *asked = Some(Instant::now());
+        }
+        *known
+    }
+
+    async fn query_retention(&self) -> Result<Duration, BrokerError> {
+        self.retention().await
+    }
+
+    async fn max_receives(&self) -> Option<u64> {
+        Some(Box::pin(self.check()).await.ok()??.max_receives)
+    }
+
+    async fn delete(&self, receipt: &str) -> Result<(), BrokerError> {
+        self.deletions.call(receipt.to_owned()).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_entry_that_the_queue_confirms_is_done() {
+        let refused = [
+            ("3", "InternalError"),
+            ("0", "AWS.SimpleQueueService.MessageNotInflight"),
+        ];
+        let refused = refused.map(|(id, code)| {
+            BatchResultErrorEntry::builder()
+                .id(id)
+                .code(code)
+                .build()
+                .unwrap()
+        });
+        let told = answers(4, ["2".to_owned()].iter(), &refused);
+        assert!(matches!(
+            told[..],
+            [
+                Err(BrokerError::Lost(_)),
+                Err(BrokerError::Unavailable(_)),
+                Ok(()),
+                Err(BrokerError::Unavailable(_))
+            ]
+        ));
+    }
+
+    #[test]
+    fn a_queue_in_any_partition_is_signed_for_its_own_region() {
+        for (host, region, is_derived) in [
+            ("sqs.cn-north-1.amazonaws.com.cn", "cn-north-1", true),
+            ("sqs.eusc-de-east-1.amazonaws.eu", "eusc-de-east-1", true),
+            ("sqs-fips.us-east-2.amazonaws.com", "us-east-2", true),
+            ("sqs-fips.us-gov-west-1.api.aws", "us-gov-west-1", true),
+            ("eu-west-1.queue.amazonaws.com", "eu-west-1", true),
+            ("sqs.north.example", "north", false),
+            ("gateway.example", "us-east-1", false),
+        ] {
+            let queue = QueueSettings::at(&format!("https://{host}/1/a.fifo"), Duration::ZERO);
+            assert_eq!(queue.region.as_deref(), Some(region), "{host}");
+            assert_eq!(queue.has_derived_aws_endpoint(), is_derived, "{host}");
+            let custom = queue.with(None, Some("https://own.example".into()));
+            assert!(!custom.has_derived_aws_endpoint(), "{host}");
+        }
+    }
+}

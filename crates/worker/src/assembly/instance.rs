@@ -1,0 +1,238 @@
+//! A worker whose parking store is open. It runs the engine and applies reloads, but has no listener of its own.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+
+use arc_swap::ArcSwap;
+use hookgate_delivery::broker::Broker;
+use hookgate_delivery::destination::Deliver;
+use hookgate_delivery::parking::ParkingError;
+use hookgate_destinations::ConfiguredDestination;
+use hookgate_engine::limits::Limits;
+use hookgate_engine::pending_reload::PendingReload;
+use hookgate_engine::queue::Engine;
+use hookgate_engine::telemetry::Telemetry;
+use hookgate_engine::work::Processor;
+use hookgate_engine::work::backlog::BacklogRuntime;
+use hookgate_engine::work::large::LargeBodies;
+use hookgate_history::{Recorder, RecorderMetrics};
+use hookgate_parking::any::{AnyParking, ParkingSettings};
+use hookgate_parking::file::layout::ADMIN_FILE;
+use hookgate_payloads::PayloadStore;
+use hookgate_process::clock::SystemClock;
+use hookgate_worker_aws::queue_limits;
+use tokio::sync::Notify;
+use tokio::task::JoinSet;
+use tokio_util::sync::CancellationToken;
+
+use super::lost_stores;
+use super::plan::{RemoteQueues, WorkerPlan};
+use super::trace::start_span;
+use crate::replays;
+
+/// The released log target of the worker's startup.
+const LOG_TARGET: &str = "hookgate_consumer::worker";
+
+/// A worker that has been opened from a [`WorkerPlan`].
+pub struct WorkerInstance<D = ConfiguredDestination> {
+    pub(crate) work: Arc<Processor<D, AnyParking>>,
+    history: Recorder,
+    payloads: Option<Arc<PayloadStore>>,
+    limits: Limits,
+    parking: ParkingSettings,
+    /// Held while the routing is replaced.
+    changing: Mutex<()>,
+}
+
+impl<D: Deliver> WorkerInstance<D> {
+    /// Opens the parking store. Cancelling `stop` starts the worker's shutdown. Without the `history` of a gateway in
+    /// the same process, the worker has a recorder of its own.
+    pub async fn open(
+        plan: WorkerPlan<D>,
+        stop: CancellationToken,
+        history: Option<Recorder>,
+    ) -> Result<Self, ParkingError> {
+        let (mut telemetry, history) = if let Some(shared) = history {
+            (Telemetry::with_history(Arc::new(shared.clone())), shared)
+        } else {
+            let metrics = RecorderMetrics::default();
+            let own = Recorder::new(Arc::new(SystemClock), metrics.clone());
+            (Telemetry::standalone(Arc::new(own.clone()), metrics), own)
+        };
+        telemetry.start_span = start_span;
+        telemetry.unavailable_destinations(plan.routing.newly_unavailable(None).len());
+        let parking = AnyParking::open(&plan.parking, plan.aws_proxy).await?;
+        let payloads = plan
+            .payloads
+            .map(|location| PayloadStore::new(location, telemetry.payload_errors.clone()));
+        let work = Processor {
+            large: payloads.clone().map(|store| {
+                LargeBodies::new(store, parking.backlog_store(), plan.limits.max_bytes)
+            }),
+            backlog: BacklogRuntime::of(&parking, &plan.limits),
+            sent_batches: hookgate_engine::work::items::SentBatches::default(),
+            parking: Arc::new(parking),
+            routing: ArcSwap::from_pointee(plan.routing),
+            reloaded: Notify::new(),
+            refresh: OnceLock::new(),
+            pending_reload: OnceLock::new(),
+            telemetry: Arc::new(telemetry),
+            stop,
+        };
+        Ok(Self {
+            work: Arc::new(work),
+            history,
+            payloads,
+            limits: plan.limits,
+            parking: plan.parking,
+            changing: Mutex::default(),
+        })
+    }
+
+    /// Makes events without a route wait for a pending reload.
+    pub fn follow_file(&self, pending: &Arc<PendingReload>) {
+        self.work.pending_reload.get_or_init(|| Arc::clone(pending));
+    }
+
+    /// Returns the limits on in-flight messages.
+    pub fn limits(&self) -> Limits {
+        self.limits.clone()
+    }
+
+    pub(crate) fn history(&self) -> &Recorder {
+        &self.history
+    }
+
+    fn admin_file(&self) -> Option<PathBuf> {
+        Some(self.parking.directory()?.join(ADMIN_FILE))
+    }
+
+    /// Records the admin listener's address beside a parking file, until the worker stops.
+    pub fn record_admin_address(&self, address: SocketAddr) {
+        if let Some(Err(error)) = self
+            .admin_file()
+            .map(|file| std::fs::write(file, address.to_string()))
+        {
+            tracing::warn!(target: LOG_TARGET, %error, "the admin listener's address cannot be saved");
+        }
+    }
+
+    /// Processes the events of `queue` until the worker is stopped, then drains.
+    pub async fn run<B: Broker>(&self, queue: B, dead_letters: Option<B>) {
+        self.run_all(vec![(queue, dead_letters)]).await;
+    }
+
+    async fn run_all<B: Broker>(&self, queues: Vec<(B, Option<B>)>) {
+        let mut queues = queues.into_iter();
+        let Some((queue, dead_letters)) = queues.next() else {
+            return;
+        };
+        let engine = Engine::with_processor(
+            queue,
+            dead_letters,
+            Arc::clone(&self.work),
+            self.limits.clone(),
+        );
+        let others: Vec<_> = queues
+            .map(|(queue, dead)| engine.for_queue(queue, dead))
+            .collect();
+        let mut background = JoinSet::new();
+        background.spawn(Arc::clone(&engine).prune(others.clone()));
+        let store = self.work.parking.backlog_store();
+        background.spawn(async move { store.reclaim_space().await });
+        if let Some(large) = &self.work.large {
+            background.spawn(Arc::clone(&large.kept).clean_up());
+        }
+        if let Some(store) = &self.payloads {
+            background.spawn(self.history().clone().copy_large_bodies(Arc::clone(store)));
+        }
+        self.watch_stores(&mut background);
+        let mut replays = JoinSet::new();
+        replays.spawn(replays::run(
+            Arc::clone(&self.work),
+            self.history.clone(),
+            self.limits.drain,
+        ));
+        engine.run_with(&others).await;
+        replays.join_next().await;
+        background.shutdown().await;
+        // The store is still locked, so the file cannot belong to the next worker.
+        let _ = self.admin_file().map(std::fs::remove_file);
+    }
+
+    fn watch_stores(&self, tasks: &mut JoinSet<()>) {
+        let parking = || Arc::clone(&self.work.parking);
+        if self.parking.directory().is_none() {
+            tasks.spawn(lost_stores::watch_parking(
+                parking(),
+                Arc::clone(&self.work.telemetry),
+            ));
+        }
+        tasks.spawn(lost_stores::watch_history(parking(), self.history.clone()));
+        let payloads = self.payloads.as_deref().map(PayloadStore::location);
+        if let Some(location) = payloads.filter(|location| location.directory().is_none()) {
+            tasks.spawn(lost_stores::watch_payloads(parking(), location.clone()));
+        }
+    }
+
+    /// Describes the loss of the parking store, if it is not the one that this worker started with.
+    pub fn parking_loss(&self) -> Option<&'static str> {
+        (self.work.telemetry.parking_lost.get() > 0).then_some(lost_stores::PARKING_LOST)
+    }
+
+    /// Like [`Self::run`], for queues that are reached with the SQS protocol.
+    pub async fn run_remote(&self, queues: &RemoteQueues) {
+        let mut warning = JoinSet::new();
+        let parking = Arc::clone(&self.work.parking);
+        let urls = queues.urls();
+        warning.spawn(async move {
+            if let Some(changed) = parking.record_urls(&urls).await {
+                tracing::warn!(target: LOG_TARGET, "{changed}");
+            }
+        });
+        let max_age = self.work.routing.load().max_age();
+        // With a dead-letter queue or a backlog, the worker stores an event at its last receive, which keeps the order.
+        if let (None, Some(max_age)) = (&queues.dead_letters, max_age) {
+            let queue = queues.client(&queues.events).await;
+            let backlog = self.work.backlog.clone();
+            warning.spawn(async move {
+                if let Some(runtime) = backlog {
+                    runtime.loaded.cancelled().await;
+                    if !runtime.backlog.is_enabled() {
+                        queue_limits::warn_of_early_dead_letters(queue, max_age).await;
+                    }
+                }
+            });
+        }
+        self.run_all(queues.clients().await).await;
+        // The tasks keep the parking store open.
+        warning.shutdown().await;
+    }
+
+    /// Returns whether the limits of `plan`, and whether its parking store, differ from those of this worker. Neither
+    /// can be reloaded.
+    pub fn fixed_changes(&self, plan: &WorkerPlan<D>) -> (bool, bool) {
+        (self.limits != plan.limits, self.parking != plan.parking)
+    }
+
+    /// Returns whether the payload store of `plan` differs from that of this worker. It cannot be reloaded.
+    pub(crate) fn has_other_payloads(&self, plan: &WorkerPlan<D>) -> bool {
+        self.payloads.as_deref().map(PayloadStore::location) != plan.payloads.as_ref()
+    }
+
+    /// Applies the destinations, routes and retry policy of `plan`.
+    pub fn reload(&self, plan: WorkerPlan<D>) {
+        let _changing = self.lock_routing();
+        self.work.reload(plan.routing);
+    }
+
+    pub(crate) fn lock_routing(&self) -> MutexGuard<'_, ()> {
+        self.changing.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Counts an attempt to reload the configuration.
+    pub fn count_reload(&self, is_applied: bool) {
+        self.work.telemetry.reloaded(is_applied);
+    }
+}

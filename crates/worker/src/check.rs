@@ -1,0 +1,217 @@
+//! Checks a worker's queues, parking store and destinations without delivering an event.
+
+use std::time::Duration;
+
+use hookgate_config::problem::{KeyPath, Problem};
+use hookgate_delivery::destination::Deliver as _;
+use hookgate_delivery::parking::ParkingError;
+use hookgate_delivery::parking::backlog::settings::BacklogSettings;
+use hookgate_delivery::processed::Horizon;
+use hookgate_delivery::program;
+use hookgate_destinations::ConfiguredDestination;
+use hookgate_engine::prune;
+use hookgate_parking::any::{AnyParking, ParkingSettings};
+use hookgate_worker_aws::queue_limits::{too_few_receives, too_short_retention};
+use hookgate_worker_aws::sqs::{QueueSettings, Redrive};
+
+use crate::assembly::plan::{RemoteQueues, WorkerPlan};
+
+impl WorkerPlan {
+    /// Checks the worker's backends with queues that are reached over the network. `limits` names the table that has
+    /// the key `dead_letters`.
+    pub async fn check_remote(&self, queues: &RemoteQueues, limits: &str) -> Vec<Problem> {
+        let (clients, mut problems) = (queues.clients().await, Vec::new());
+        let (has_backlog, parking) = Box::pin(self.check_parking()).await;
+        let at = KeyPath::new(&["queue"]);
+        let unreachable = |settings: &QueueSettings, error| {
+            Problem::error(at.clone(), format!("{}: {error}", settings.url))
+                .hint("check the URL and the access key; an embedded queue needs `hookgate serve`")
+        };
+        for ((settings, dead_settings), (queue, dead)) in queues.all().into_iter().zip(&clients) {
+            match queue.check().await {
+                Ok(redrive) => {
+                    if !has_backlog {
+                        problems.extend(self.check_queue_limits(
+                            redrive,
+                            queue.retention().await.unwrap_or_default(),
+                        ));
+                    }
+                    if redrive.is_some() && dead.is_none() {
+                        let (what, key) = match *settings == queues.events {
+                            true => (
+                                "this queue's dead letters".to_owned(),
+                                format!("`{limits}.dead_letters`"),
+                            ),
+                            false => (
+                                format!("the dead letters of {}", settings.url),
+                                "its `dead_letters`".to_owned(),
+                            ),
+                        };
+                        let problem = Problem::warning(
+                            at.clone(),
+                            format!("{what} will not be moved to the parking store"),
+                        );
+                        problems.push(
+                            problem.hint(format!("set {key} to the dead-letter queue's URL")),
+                        );
+                    }
+                }
+                Err(error) => problems.push(unreachable(settings, error)),
+            }
+            if let Some((settings, dead)) = dead_settings.zip(dead.as_ref()) {
+                problems.extend(
+                    dead.check()
+                        .await
+                        .err()
+                        .map(|error| unreachable(settings, error)),
+                );
+            }
+        }
+        let clients: Vec<_> = clients
+            .iter()
+            .map(|(queue, dead)| (queue, dead.as_ref()))
+            .collect();
+        // An unreachable queue has already been reported.
+        let retentions = match self
+            .routing
+            .iter()
+            .any(|(_, to)| to.destination.call.processed().is_some())
+        {
+            true => prune::retentions(&clients).await.ok(),
+            false => None,
+        };
+        if parking.is_empty() {
+            problems.extend(Box::pin(self.check_recorded_queues(queues)).await);
+        }
+        problems.extend(parking);
+        problems.extend(self.check_payloads().await);
+        problems.extend(self.check_destinations(retentions).await);
+        problems
+    }
+
+    /// Checks the worker's backends with a queue in the same process, which has these limits.
+    pub async fn check_local(
+        &self,
+        queue: Redrive,
+        dead_letter_retention: Duration,
+    ) -> Vec<Problem> {
+        let (has_backlog, mut problems) = Box::pin(self.check_parking()).await;
+        if !has_backlog {
+            problems.extend(self.check_queue_limits(Some(queue), queue.retention));
+        }
+        let retentions = Horizon {
+            queue_retention: queue.retention,
+            dead_letter_retention,
+            ..Horizon::ZERO
+        };
+        problems.extend(self.check_payloads().await);
+        problems.extend(self.check_destinations(Some(retentions)).await);
+        problems
+    }
+
+    async fn check_recorded_queues(&self, queues: &RemoteQueues) -> Option<Problem> {
+        let read = async |store: AnyParking| store.identity().await;
+        let found = AnyParking::inspect(&self.parking, self.aws_proxy.clone(), read).await;
+        let what = found.ok()?.ok()?.changed_queue(&queues.urls())?;
+        Some(Problem::warning(KeyPath::new(&["parking"]), what))
+    }
+
+    async fn check_payloads(&self) -> Option<Problem> {
+        let error = self
+            .payloads
+            .as_ref()?
+            .check(hookgate_payloads::KEPT)
+            .await
+            .err()?;
+        Some(Problem::error(
+            KeyPath::new(&["payloads"]),
+            error.to_string(),
+        ))
+    }
+
+    /// Warns if the queue's limits do not allow an event to wait for `retry.max_age`. With a backlog, events do not wait in the queue.
+    fn check_queue_limits(&self, redrive: Option<Redrive>, retention: Duration) -> Vec<Problem> {
+        let max_age = self.routing.max_age();
+        let short = max_age.and_then(|max_age| too_short_retention(retention, max_age));
+        let short = short.map(|what| Problem::warning(KeyPath::new(&["retry", "max_age"]), what));
+        let few = redrive.and_then(|redrive| too_few_receives(redrive, max_age));
+        short
+            .into_iter()
+            .chain(few.map(|what| Problem::warning(KeyPath::new(&["queue"]), what)))
+            .collect()
+    }
+
+    /// Returns whether the backlog is on, and the parking store's problem if it has one.
+    async fn check_parking(&self) -> (bool, Vec<Problem>) {
+        let at = match &self.parking {
+            ParkingSettings::File(_) => return (true, Vec::new()),
+            ParkingSettings::Table(_) => KeyPath::new(&["parking", "table"]),
+            ParkingSettings::Database(_) => KeyPath::new(&["parking", "database"]),
+        };
+        let problem = match self.is_backlog_enabled().await {
+            Ok(true) => return (true, Vec::new()),
+            Ok(false) => Problem::warning(
+                at,
+                "the backlog is off, so one destination can delay the others",
+            )
+            .hint(format!(
+                "run `{} migrate` after the last worker of an earlier release has stopped",
+                program::name()
+            )),
+            Err(error) => Problem::error(at, error.to_string()),
+        };
+        (false, vec![problem])
+    }
+
+    /// Checks a remote parking store, and returns whether its backlog is on.
+    async fn is_backlog_enabled(&self) -> Result<bool, ParkingError> {
+        let parking = AnyParking::open(&self.parking, self.aws_proxy.clone()).await?;
+        match &parking {
+            AnyParking::File(_) => {}
+            AnyParking::Table(table) => table.check().await?,
+            AnyParking::Database(database) => database.check().await?,
+        }
+        Ok(BacklogSettings::read(&*parking.backlog_store())
+            .await?
+            .is_enabled)
+    }
+
+    async fn check_destinations(&self, retentions: Option<Horizon>) -> Vec<Problem> {
+        let mut problems = Vec::new();
+        for (_, active) in self.routing.sorted() {
+            problems.extend(
+                Box::pin(destination(
+                    &active.destination.call,
+                    &active.declaration.at,
+                    retentions,
+                ))
+                .await,
+            );
+        }
+        problems
+    }
+}
+
+/// Checks a destination that is not an HTTP endpoint. Compares a database's `processed_ttl` with the queues' actual
+/// retention periods, if they are known.
+pub(crate) async fn destination(
+    call: &ConfiguredDestination,
+    at: &KeyPath,
+    retentions: Option<Horizon>,
+) -> Vec<Problem> {
+    let Some((key, checked)) = call.check().await else {
+        return Vec::new();
+    };
+    let too_short = call
+        .processed()
+        .zip(retentions)
+        .and_then(|(rows, seen)| rows.table.objection(&seen));
+    let too_short = too_short
+        .map(|reason| format!("given the queues' actual retention, a `processed_ttl` of {reason}"));
+    let all = checked
+        .err()
+        .map(|failure| failure.to_string())
+        .into_iter()
+        .chain(too_short);
+    all.map(|what| Problem::error(at.then(key), what)).collect()
+}

@@ -1,0 +1,101 @@
+//! Sends requests to the admin listener of a running worker.
+
+use std::io::{self, Write};
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use bytes::Bytes;
+use hookgate_net::address::connectable;
+use hookgate_parking::file::layout::ADMIN_FILE;
+use http::header::AUTHORIZATION;
+use http::{Method, Request, StatusCode};
+use http_body_util::{BodyExt, Full};
+use hyper::client::conn::http1;
+use hyper_util::rt::TokioIo;
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+
+use super::source::WorkerLocator;
+use super::{CommandError, failed, runtime};
+use crate::admin::COMMAND_HEADER;
+use crate::config::admin::AdminEndpoint;
+
+/// The timeout for status requests. It is shorter than the default timeout of health checks (5 s).
+const SOON: Duration = Duration::from_secs(3);
+
+/// The timeout for commands on parked keys.
+pub(super) const LATER: Duration = Duration::from_mins(5);
+
+/// Sends a request to the worker's admin listener and returns the response's status and body.
+pub(super) async fn ask(
+    worker: &AdminEndpoint,
+    method: Method,
+    path: &str,
+    body: Vec<u8>,
+    within: Duration,
+) -> Result<(StatusCode, Bytes), CommandError> {
+    let at = connectable(admin(worker)?);
+    let asked = async {
+        let stream = TcpStream::connect(at).await?;
+        let handshake = http1::handshake(TokioIo::new(stream)).await;
+        let (mut sender, connection) = handshake.map_err(io::Error::other)?;
+        tokio::spawn(connection);
+        let mut request = Request::builder();
+        if let Some(token) = &worker.token {
+            request = request.header(AUTHORIZATION, token.authorization());
+        }
+        let request = request
+            .method(method)
+            .uri(path)
+            .header("host", at.to_string())
+            .header(COMMAND_HEADER, "1")
+            .body(Full::new(Bytes::from(body)))
+            .map_err(io::Error::other)?;
+        let answer = sender.send_request(request).await;
+        let (head, body) = answer.map_err(io::Error::other)?.into_parts();
+        let body = body.collect().await.map_err(io::Error::other)?;
+        Ok((head.status, body.to_bytes()))
+    };
+    let asked = timeout(within, asked).await;
+    let late = |_| Err(io::Error::other(format!("timed out after {within:?}")));
+    asked.unwrap_or_else(late).map_err(|error| {
+        failed(format!(
+            "cannot reach the worker at {at}: {error}\n\
+             hint: check that the worker is running and was started with this `admin.listen`"
+        ))
+    })
+}
+
+/// Returns the admin listener's address. The address that the running worker recorded in the parking directory takes
+/// precedence over the configured address.
+fn admin(worker: &AdminEndpoint) -> Result<SocketAddr, CommandError> {
+    let file = worker.directory.as_ref().map(|at| at.join(ADMIN_FILE));
+    let noted = file.and_then(|file| std::fs::read_to_string(file).ok());
+    let at = noted
+        .and_then(|noted| noted.parse().ok())
+        .unwrap_or(worker.admin);
+    if at.port() == 0 {
+        return Err(failed(
+            "no worker with an admin listener is running here\n\
+             hint: start a worker; a Rust program must set `Consumer::admin`",
+        ));
+    }
+    Ok(at)
+}
+
+/// Sends a request to the running worker's admin listener and prints the response.
+pub(super) fn forward(
+    file: &impl WorkerLocator,
+    method: Method,
+    path: &str,
+    body: &str,
+    out: &mut dyn Write,
+) -> Result<(), CommandError> {
+    // `/healthz` needs no token, and an outage of its secret store must not make a healthy worker fail its check.
+    let endpoint = file.endpoint(path != "/healthz")?;
+    let (status, says) = runtime()?.block_on(ask(&endpoint, method, path, body.into(), SOON))?;
+    match status.is_success() {
+        true => out.write_all(&says).map_err(failed),
+        false => Err(failed(String::from_utf8_lossy(&says))),
+    }
+}

@@ -1,0 +1,79 @@
+//! `hookgate-worker check`: validates the configuration, then checks the queues, the parking store and the databases.
+//! It delivers no events.
+
+use std::io::Write;
+
+use hookgate_config::problem::{KeyPath, Problem, Problems};
+use hookgate_parking::file::marker;
+
+use super::source::ConfigSource;
+use super::{CONFIG, CommandError, failed, runtime};
+use crate::check;
+use crate::config::history::check_history;
+use crate::config::{Loaded, Program};
+use crate::relay::Relay;
+
+pub(super) fn run(
+    source: &ConfigSource,
+    offline: bool,
+    out: &mut dyn Write,
+    err: &mut dyn Write,
+) -> Result<(), CommandError> {
+    let mut problems = match source.load_either(offline)? {
+        Ok(mut loaded) if offline => {
+            if let Program::Worker(worker) = &loaded.settings {
+                loaded.problems.add_all(worker.unshared_stores());
+                loaded.document.locate(&mut loaded.problems);
+            }
+            loaded.problems
+        }
+        Ok(loaded) => check_backends(loaded)?,
+        Err(problems) => problems,
+    };
+    problems.add_all(Vec::from_iter(
+        hookgate_trace::problem().map(|what| Problem::warning(KeyPath::new(&[]), what)),
+    ));
+    problems.escalate();
+    if problems.has_errors() {
+        return Err((CONFIG, problems.to_string()));
+    }
+    if problems.iter().next().is_some() {
+        writeln!(err, "{problems}").map_err(failed)?;
+    }
+    writeln!(out, "ok").map_err(failed)
+}
+
+fn check_backends(loaded: Loaded<Program>) -> Result<Problems, CommandError> {
+    let (runtime, mut problems) = (runtime()?, loaded.problems);
+    problems.add_all(match &loaded.settings {
+        Program::Worker(worker) => {
+            let mut found = runtime.block_on(worker.plan.check_remote(&worker.queues, "queue"));
+            found.extend(worker.history.as_ref().and_then(check_history));
+            found.extend(worker.unshared_stores());
+            let directory = worker.plan.parking_directory();
+            let lost = directory.and_then(|directory| marker::expect_not_lost(directory).err());
+            found.extend(
+                lost.map(|error| Problem::warning(KeyPath::new(&["parking"]), error.to_string())),
+            );
+            found
+        }
+        Program::Relay(relay) => runtime.block_on(check_relay(relay)),
+    });
+    loaded.document.locate(&mut problems);
+    Ok(problems)
+}
+
+async fn check_relay(relay: &Relay) -> Vec<Problem> {
+    let mut problems = Vec::new();
+    if let Err(failure) = relay.outbox.check().await {
+        problems.push(Problem::error(
+            KeyPath::new(&["outbox", "database"]),
+            failure.to_string(),
+        ));
+    }
+    for (name, destination) in &relay.destinations {
+        let at = KeyPath::new(&["destinations", name]);
+        problems.extend(Box::pin(check::destination(&destination.call, &at, None)).await);
+    }
+    problems
+}

@@ -1,0 +1,90 @@
+//! The commands that both programs have for destinations, except `test`.
+
+use std::io::Write;
+use std::time::Duration;
+
+use hookgate_config::problem::nearest;
+use hookgate_delivery::clock::wall_ms;
+use hookgate_delivery::parking::backlog::settings::BacklogSettings;
+use hookgate_destinations::ConfiguredDestination;
+use http::Method;
+
+use super::admin_client::{ask, forward};
+use super::parked::store::ParkingAccess;
+use super::source::WorkerLocator;
+use super::{CommandError, failed, runtime};
+use crate::assembly::plan::WorkerPlan;
+
+/// The timeout for a request that makes the worker write to its parking store.
+const STORE_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Prints the running worker's destinations and their states.
+pub fn list(worker: &impl WorkerLocator, out: &mut dyn Write) -> Result<(), CommandError> {
+    forward(worker, Method::GET, "/destinations", "", out)
+}
+
+/// Pauses or resumes a destination for all workers. If no worker can be reached, changes the parking store directly.
+pub fn set_paused(
+    worker: &impl WorkerLocator,
+    name: &str,
+    is_paused: bool,
+    out: &mut dyn Write,
+) -> Result<(), CommandError> {
+    let (path, state) = if is_paused {
+        ("/destinations/pause", "paused")
+    } else {
+        ("/destinations/resume", "active")
+    };
+    let endpoint = worker.endpoint(true)?;
+    let answer = runtime()?.block_on(async {
+        let unreachable = match ask(&endpoint, Method::POST, path, name.into(), STORE_TIMEOUT).await
+        {
+            Ok((status, answer)) if status.is_success() => return Ok(answer.into()),
+            Ok((_, answer)) => return Err(failed(String::from_utf8_lossy(&answer))),
+            Err(error) => error,
+        };
+        let (Some(names), Ok(ParkingAccess::Store(parking))) = (
+            worker.destination_names(),
+            ParkingAccess::open(worker, true).await,
+        ) else {
+            return Err(unreachable);
+        };
+        if !names.iter().any(|known| known == name) {
+            let hint = nearest(name, "destinations", names.iter().map(String::as_str));
+            return Err(failed(format!(
+                "there is no destination {name:?}\nhint: {hint}"
+            )));
+        }
+        let store = parking.backlog_store();
+        let mut settings = BacklogSettings::read(&*store).await.map_err(failed)?;
+        settings
+            .set_paused(&*store, name, is_paused, wall_ms())
+            .await
+            .map_err(failed)?;
+        Ok(format!("{name}  {state}\n").into_bytes())
+    })?;
+    out.write_all(&answer).map_err(failed)
+}
+
+/// Prints the SQL statements of a destination that has `merge`.
+pub fn statements(plan: &WorkerPlan, name: &str, out: &mut dyn Write) -> Result<(), CommandError> {
+    let merges =
+        plan.routing
+            .sorted()
+            .into_iter()
+            .filter_map(|(name, to)| match &to.destination.call {
+                ConfiguredDestination::Merge(merge) => Some((name, merge)),
+                _ => None,
+            });
+    let Some((_, merge)) = merges.clone().find(|(other, _)| *other == name) else {
+        let hint = nearest(
+            name,
+            "destinations with `merge`",
+            merges.map(|(name, _)| name),
+        );
+        return Err(failed(format!(
+            "there is no destination {name:?} with `merge`\nhint: {hint}"
+        )));
+    };
+    write!(out, "{}", merge.statements()).map_err(failed)
+}

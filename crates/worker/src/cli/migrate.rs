@@ -1,0 +1,171 @@
+//! The `migrate` command of both programs: upgrades the schema of each database to this release's version, and turns the
+//! backlog on or off.
+
+use std::io::Write;
+use std::path::PathBuf;
+
+use clap::Args;
+use hookgate_delivery::parking::ParkingError;
+use hookgate_delivery::parking::backlog::record::BacklogId;
+use hookgate_delivery::parking::backlog::settings::{BacklogSettings, ENABLED};
+use hookgate_delivery::program;
+use hookgate_parking::any::{AnyParking, ParkingSettings};
+use hookgate_parking::file::FileParking;
+
+use super::source::WORKER;
+use super::{CONFIG, CommandError, failed, runtime};
+use crate::config::database::of_flag;
+use crate::config::{self, MigrationTargets};
+
+pub(super) const MIGRATE_HELP: &str = "\
+With a parking store in DynamoDB or PostgreSQL, this command also turns the backlog on.
+Run it after the last worker of a release without a backlog has stopped.";
+
+/// The arguments that both programs' `migrate` have.
+#[derive(Debug, Args)]
+pub struct MigrateOptions {
+    /// Migrate the `hookgate` schema of the database at this URL instead. No configuration is needed
+    #[arg(long, value_name = "URL", conflicts_with = "config")]
+    to: Option<String>,
+    /// Prepare a rollback instead: turn the backlog off, and exit with 1 while it still has events
+    #[arg(long)]
+    revert: bool,
+}
+
+#[derive(Args)]
+pub(super) struct MigrateCommand {
+    /// The configuration file, or env:NAME. Only its `[databases]` and `[parking]` sections are used
+    #[arg(long, value_name = "FILE", default_value = WORKER)]
+    config: PathBuf,
+    #[command(flatten)]
+    options: MigrateOptions,
+}
+
+impl MigrateCommand {
+    pub fn run(&self, out: &mut dyn Write) -> Result<(), CommandError> {
+        let configured = |is_revert| {
+            config::load_migration_targets(&self.config, is_revert)
+                .map_err(|problems| (CONFIG, problems.to_string()))
+        };
+        self.options.run(configured, out)
+    }
+}
+
+impl MigrateOptions {
+    /// Runs the command. `configured` reads the configuration, and is told whether `--revert` is set.
+    pub fn run(
+        &self,
+        configured: impl FnOnce(bool) -> Result<MigrationTargets, CommandError>,
+        out: &mut dyn Write,
+    ) -> Result<(), CommandError> {
+        let targets = match &self.to {
+            Some(url) => {
+                let database =
+                    of_flag(url).map_err(|error| (CONFIG, format!("error: --to: {error}")))?;
+                MigrationTargets {
+                    parking: Some(ParkingSettings::Database(database.clone())),
+                    databases: vec![("--to".to_owned(), database)],
+                    proxy: None,
+                }
+            }
+            None => configured(self.revert)?,
+        };
+        runtime()?.block_on(async {
+            match self.revert {
+                true => revert(targets, out).await,
+                false => migrate(targets, out).await,
+            }
+        })
+    }
+}
+
+async fn migrate(targets: MigrationTargets, out: &mut dyn Write) -> Result<(), CommandError> {
+    for (name, database) in targets.databases {
+        let migrated = database
+            .migrate()
+            .await
+            .map_err(|error| failed(format!("{name}: {error}")))?;
+        writeln!(out, "{name}: the schema `{}` {migrated}", database.schema).map_err(failed)?;
+    }
+    // The backlog of a file is always on.
+    let Some(settings) = targets
+        .parking
+        .filter(|settings| settings.directory().is_none())
+    else {
+        return Ok(());
+    };
+    let parking = AnyParking::open(&settings, targets.proxy)
+        .await
+        .map_err(failed)?;
+    let store = parking.backlog_store();
+    let was_enabled = BacklogSettings::read(&*store)
+        .await
+        .map_err(failed)?
+        .is_enabled;
+    if let AnyParking::Table(table) = &parking {
+        let progress = |keys| drop(writeln!(out, "parking: {keys} parked keys migrated so far"));
+        table.add_markers(progress).await.map_err(failed)?;
+    }
+    if !was_enabled {
+        store.put_setting(ENABLED, "true").await.map_err(failed)?;
+    }
+    match (was_enabled, parking) {
+        (false, _) => writeln!(out, "parking: the backlog was turned on"),
+        (true, AnyParking::Table(_)) => writeln!(out, "parking: the backlog is already on"),
+        (true, AnyParking::File(_) | AnyParking::Database(_)) => Ok(()),
+    }
+    .map_err(failed)
+}
+
+async fn revert(targets: MigrationTargets, out: &mut dyn Write) -> Result<(), CommandError> {
+    let parking = match &targets.parking {
+        Some(ParkingSettings::File(directory)) => {
+            FileParking::open_for_command(directory, false).map(AnyParking::File)
+        }
+        Some(remote) => AnyParking::open(remote, targets.proxy).await,
+        None => return Err(failed("a relay has no backlog")),
+    };
+    let parking = parking.map_err(|error| match error {
+        ParkingError::InUse(_) => {
+            failed("the worker has the parking file open\nhint: stop the worker first")
+        }
+        other => failed(other),
+    })?;
+    let store = parking.backlog_store();
+    if store.is_shared()
+        && BacklogSettings::read(&*store)
+            .await
+            .map_err(failed)?
+            .is_enabled
+    {
+        store.put_setting(ENABLED, "false").await.map_err(failed)?;
+        // Running workers notice the change at their next poll, and may start backlogs until then.
+        tokio::time::sleep(store.poll_interval() * 4).await;
+        writeln!(out, "parking: the backlog was turned off").map_err(failed)?;
+    }
+    let waiting: u64 = store
+        .overview()
+        .await
+        .map_err(failed)?
+        .totals
+        .values()
+        .sum();
+    let parked = store
+        .parked(&BacklogId::default(), 1)
+        .await
+        .map_err(failed)?
+        .pop();
+    let name = program::name();
+    match (waiting, parked) {
+        (0, None) => writeln!(out, "parking: the backlog is empty").map_err(failed),
+        (0, Some(record)) => Err(failed(format!(
+            "keys are still parked for the destination {0}, and earlier releases cannot read them\n\
+             hint: replay or drop them; `{name} parked list --destination {0}` lists them",
+            record.id.destination
+        ))),
+        _ => Err(failed(format!(
+            "the backlog still has {waiting} events, and earlier releases cannot read them\n\
+             hint: let a worker of this release deliver them, resume paused destinations, and run this command again"
+        ))),
+    }
+}

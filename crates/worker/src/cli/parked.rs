@@ -1,0 +1,401 @@
+//! The `parked` commands of both programs: parses the arguments and runs the resulting command on the parking store.
+
+pub(crate) mod payload;
+mod print;
+mod replay;
+pub(super) mod store;
+
+use std::io::Write;
+use std::num::NonZeroUsize;
+use std::sync::Arc;
+
+use clap::{ArgMatches, Args, FromArgMatches, Subcommand};
+use hookgate_config::units::{Moment, Period, flag};
+use hookgate_delivery::clock::wall_ms;
+use hookgate_delivery::history::WorkerHistory;
+use hookgate_delivery::parking::command::{
+    Command, CommandKind, DetailedReport, KeyFilter, Row, SkipUnit,
+};
+use hookgate_history::Recorder;
+use hookgate_message::escape;
+pub use replay::ReplayCommand;
+use store::ParkingAccess;
+
+use super::source::WorkerLocator;
+use super::{CommandError, failed, runtime};
+
+/// The default number of keys that `list` prints.
+const LISTED: usize = 100;
+
+/// The default number of keys that `show` prints, and of events per key.
+const SHOWN: usize = 10;
+
+/// The maximum length of `--who` and `--reason` in bytes. Both are copied into every audit record.
+const MAX_NOTE: usize = 1_000;
+
+/// The subcommands of `parked`.
+#[derive(Debug, Subcommand)]
+pub enum ParkedCommand<L: WorkerLocator> {
+    /// List the parked keys
+    List(ViewArgs<L>),
+    /// Show parked keys and their events, with errors, attempts, headers and payloads
+    Show {
+        /// The keys to show
+        #[command(flatten)]
+        look: ViewArgs<L>,
+        /// Show at most this many events of each key [default: 10; with --json 100]
+        #[arg(long, value_name = "N")]
+        events: Option<NonZeroUsize>,
+    },
+    /// Retry all events of the selected keys, in order. A key is unparked when it has no events left
+    Retry(RetryArgs<L>),
+    /// Stop a retry or a replay. The remaining events stay parked
+    Stop(ChangeArgs<L>),
+    /// Remove the failed event, or the failed item of a split event, from each selected key, and retry the rest
+    Skip {
+        /// The keys to change
+        #[command(flatten)]
+        paced: RetryArgs<L>,
+        /// Skip only the event with this id, even if it has not failed. It must be the first event of its key
+        #[arg(long)]
+        id: Option<String>,
+        /// Remove all unsent items of a split event, instead of only the item that failed
+        #[arg(long)]
+        whole_event: bool,
+    },
+    /// Remove all events of the selected keys without delivering them
+    Drop(RetryArgs<L>),
+    /// Print the audit log of changes to parked keys, newest first
+    Audit {
+        /// Print at most this many records
+        #[arg(long, value_name = "N", default_value = "100")]
+        limit: NonZeroUsize,
+        /// The configuration and the output format
+        #[command(flatten)]
+        common: CommonArgs<L>,
+    },
+}
+
+#[derive(Debug, Args)]
+pub struct CommonArgs<L: WorkerLocator> {
+    #[command(flatten)]
+    config: L,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+}
+
+/// The period of a [`KeyFilter`]'s flags. The filter's own numbers do not distinguish a date from its midnight.
+#[derive(Debug)]
+struct TypedPeriod(Period);
+
+impl FromArgMatches for TypedPeriod {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        let now = wall_ms();
+        let moment = |id| Moment::parse(matches.get_raw(id)?.next()?.to_str()?, now).ok();
+        Ok(Self(Period::new(moment("since"), moment("until"))))
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        Self::from_arg_matches(matches).map(|period| *self = period)
+    }
+}
+
+impl Args for TypedPeriod {
+    fn augment_args(command: clap::Command) -> clap::Command {
+        command
+    }
+
+    fn augment_args_for_update(command: clap::Command) -> clap::Command {
+        command
+    }
+}
+
+#[derive(Debug, Args)]
+pub struct Selection {
+    // This field comes first, because `filter` removes the values that it reads.
+    #[command(flatten)]
+    period: TypedPeriod,
+    #[command(flatten)]
+    filter: KeyFilter,
+    /// Select only the events that are parked for this destination alone
+    #[arg(long, value_name = "NAME")]
+    destination: Option<String>,
+}
+
+#[derive(Debug, Args)]
+pub struct ViewArgs<L: WorkerLocator> {
+    #[command(flatten)]
+    which: Selection,
+    /// Select only the event with this id, at any position in its key
+    #[arg(long)]
+    id: Option<String>,
+    /// Start after this key
+    #[arg(long, value_name = "KEY", conflicts_with = "key")]
+    after: Option<String>,
+    /// Print at most this many keys [default: list 100, show 10; with --json all]
+    #[arg(long, value_name = "N")]
+    limit: Option<NonZeroUsize>,
+    #[command(flatten)]
+    common: CommonArgs<L>,
+}
+
+#[derive(Debug, Args)]
+pub struct ChangeArgs<L: WorkerLocator> {
+    #[command(flatten)]
+    which: Selection,
+    /// Select all parked keys
+    #[arg(long)]
+    all: bool,
+    /// Print what would be done, without changing anything
+    #[arg(long)]
+    dry_run: bool,
+    /// Your name in the audit record [default: $USER]
+    #[arg(long, value_name = "NAME", value_parser = note)]
+    who: Option<String>,
+    /// The reason to store in the audit record
+    #[arg(long, value_name = "TEXT", value_parser = note)]
+    reason: Option<String>,
+    #[command(flatten)]
+    common: CommonArgs<L>,
+}
+
+#[derive(Debug, Args)]
+pub struct RetryArgs<L: WorkerLocator> {
+    #[command(flatten)]
+    change: ChangeArgs<L>,
+    /// The maximum number of events per second for each key, or a rate such as 600/m; 0 for no limit
+    #[arg(long, default_value_t = 0, value_parser = flag::rate)]
+    rate: u32,
+}
+
+/// Parses the value of `--who` or `--reason`.
+pub fn note(text: &str) -> Result<String, String> {
+    match text.len() <= MAX_NOTE {
+        true => Ok(text.to_owned()),
+        false => Err(format!("the text must not exceed {MAX_NOTE} bytes")),
+    }
+}
+
+/// Returns the name for an audit record, given the value of `--who`.
+pub fn operator(who: Option<&str>) -> String {
+    let who = who
+        .map(str::to_owned)
+        .or_else(|| std::env::var("USER").ok());
+    who.unwrap_or_else(|| "unknown".into())
+}
+
+impl Selection {
+    /// Returns the filter for a command, and warns if its period is empty.
+    fn filter_for(&self, what: CommandKind) -> KeyFilter {
+        let KeyFilter { since, until, .. } = self.filter;
+        let period = match what {
+            // A script may rely on equal dates removing nothing.
+            CommandKind::Skip | CommandKind::Drop => Period { since, until },
+            _ => self.period.0,
+        };
+        flag::warn(period.warning());
+        KeyFilter {
+            since: period.since,
+            until: period.until,
+            ..self.filter.clone()
+        }
+    }
+}
+
+impl<L: WorkerLocator> ViewArgs<L> {
+    fn command(&self, what: CommandKind, keys: usize, events: Option<NonZeroUsize>) -> Command {
+        let or = |given: Option<NonZeroUsize>, page| {
+            given
+                .map(usize::from)
+                .or((!self.common.json).then_some(page))
+        };
+        Command {
+            which: self.which.filter_for(what),
+            what,
+            id: self.id.clone(),
+            after: self.after.clone(),
+            limit: or(self.limit, keys),
+            events: or(events, SHOWN),
+            ..Command::default()
+        }
+    }
+}
+
+impl<L: WorkerLocator> ChangeArgs<L> {
+    fn command(
+        &self,
+        what: CommandKind,
+        rate: u32,
+        id: Option<String>,
+    ) -> Result<Command, CommandError> {
+        if self.which.filter.is_all()
+            && self.which.destination.is_none()
+            && id.is_none()
+            && !self.all
+        {
+            return Err(failed(
+                "no key is selected\nhint: select a key with `--key`, or all keys with `--all`",
+            ));
+        }
+        Ok(Command {
+            which: self.which.filter_for(what),
+            what,
+            id,
+            dry_run: self.dry_run,
+            rate,
+            who: operator(self.who.as_deref()),
+            reason: self.reason.clone().unwrap_or_default(),
+            ..Command::default()
+        })
+    }
+}
+
+impl<L: WorkerLocator> RetryArgs<L> {
+    fn command(
+        &self,
+        what: CommandKind,
+        id: Option<String>,
+    ) -> Result<(&CommonArgs<L>, Command), CommandError> {
+        Ok((
+            &self.change.common,
+            self.change.command(what, self.rate, id)?,
+        ))
+    }
+}
+
+impl<L: WorkerLocator> ParkedCommand<L> {
+    /// Runs the command.
+    pub fn run(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), CommandError> {
+        let (common, command) = match self {
+            Self::List(look) => (&look.common, look.command(CommandKind::List, LISTED, None)),
+            Self::Show { look, events } => (
+                &look.common,
+                look.command(CommandKind::Show, SHOWN, *events),
+            ),
+            Self::Retry(paced) => paced.command(CommandKind::Retry, None)?,
+            Self::Stop(change) => (&change.common, change.command(CommandKind::Stop, 0, None)?),
+            Self::Skip { paced, id, .. } => paced.command(CommandKind::Skip, id.clone())?,
+            Self::Drop(paced) => paced.command(CommandKind::Drop, None)?,
+            Self::Audit { limit, common } => return common.audit(limit.get(), out),
+        };
+        let selection = match self {
+            Self::List(look) | Self::Show { look, .. } => Some(&look.which),
+            Self::Retry(paced) | Self::Skip { paced, .. } | Self::Drop(paced) => {
+                Some(&paced.change.which)
+            }
+            Self::Stop(change) => Some(&change.which),
+            Self::Audit { .. } => None,
+        };
+        let destination = selection.and_then(|selection| selection.destination.as_deref());
+        let unit = match self {
+            Self::Skip {
+                whole_event: true, ..
+            } => SkipUnit::Event,
+            _ => SkipUnit::Item,
+        };
+        // Close the store before printing, because a pager can block the output indefinitely.
+        let result = runtime()?.block_on(async {
+            let (store, history) = (
+                ParkingAccess::open(&common.config, command.changes()).await?,
+                Recorder::default(),
+            );
+            if command.removes() && matches!(store, ParkingAccess::Store(_)) {
+                match store::outside_runtime(|| common.config.history()) {
+                    Ok(Some(settings)) => history.attach(settings.location),
+                    Ok(None) => {}
+                    Err((_, error)) => drop(writeln!(
+                        err,
+                        "warning: the history will not show this change
+{}",
+                        error.trim_end()
+                    )),
+                }
+            }
+            let report = store
+                .run(
+                    (&command, destination),
+                    unit,
+                    &WorkerHistory(Arc::new(history.clone())),
+                    err,
+                )
+                .await;
+            history.close().await;
+            report
+        })?;
+        common.print(&command, &result, out)?;
+        check_spared(&command, &result.report.spared)
+    }
+}
+
+/// Returns an error that explains why `skip` has left keys unchanged, if it has.
+fn check_spared(command: &Command, spared: &[Row]) -> Result<(), CommandError> {
+    let keys = print::count(spared.len() as u64, "key");
+    match spared.first() {
+        None => Ok(()),
+        Some(row) if !command.spares(row) => Err(failed(format!(
+            "nothing was skipped in {keys}: the failed item has already been skipped, or belongs to another destination\n\
+             hint: a worker delivers the remaining items when it retries {}",
+            escape::line(&row.key),
+        ))),
+        Some(row) => Err(failed(format!(
+            "nothing was skipped in {keys}: the first event has not failed, or does not match `--id`\n\
+             hint: the first event of {} is {}; to remove that event anyway, pass its id with `--id`",
+            escape::line(&row.key),
+            escape::line(&row.first),
+        ))),
+    }
+}
+
+impl<L: WorkerLocator> CommonArgs<L> {
+    fn print(
+        &self,
+        command: &Command,
+        result: &DetailedReport,
+        out: &mut dyn Write,
+    ) -> Result<(), CommandError> {
+        print::to(out, |out| match self.json {
+            true => print::json(result, out),
+            false => print::report(command, &result.report, &result.skipped, out),
+        })
+    }
+
+    fn audit(&self, limit: usize, out: &mut dyn Write) -> Result<(), CommandError> {
+        let read = async {
+            ParkingAccess::open(&self.config, false)
+                .await?
+                .audit(limit)
+                .await
+        };
+        let records = runtime()?.block_on(read)?;
+        print::to(out, |out| match self.json {
+            true => print::json(&serde_json::json!({ "records": records }), out),
+            false => print::audit(&records, limit, out),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn equal_dates_select_a_day_but_equal_midnights_select_nothing() {
+        for (time, what, hours) in [
+            ("2026-01-31", CommandKind::Retry, 24),
+            ("2026-01-31", CommandKind::Drop, 0),
+            ("2026-01-31T00:00:00Z", CommandKind::Retry, 0),
+        ] {
+            let matches = Selection::augment_args(clap::Command::new("parked"))
+                .get_matches_from(["parked", "--since", time, "--until", time]);
+            let filter = Selection::from_arg_matches(&matches)
+                .unwrap()
+                .filter_for(what);
+            assert_eq!(
+                filter.until.unwrap() - filter.since.unwrap(),
+                hours * 3_600_000,
+                "{time}"
+            );
+        }
+    }
+}

@@ -1,0 +1,301 @@
+//! Prints parked keys, events and audit records in human-readable form. Control characters in text from senders,
+//! destinations and operators are escaped.
+
+use std::collections::HashSet;
+use std::io::{self, BufWriter, IsTerminal as _, Write};
+use std::time::{Duration, UNIX_EPOCH};
+
+use hookgate_delivery::parking::ParkedEvent;
+use hookgate_delivery::parking::command::{Audit, Command, CommandKind, Report, Row, SkippedPart};
+use hookgate_message::Received;
+use hookgate_message::escape::{line, lines};
+use hookgate_payloads::{KEPT, KEPT_ATTRIBUTE};
+use serde::Serialize;
+
+use super::payload;
+use crate::cli::{CommandError, failed};
+
+const TITLES: [&str; 8] = [
+    "KEY",
+    "STATE",
+    "EVENTS",
+    "SOURCE",
+    "TYPE",
+    "FIRST",
+    "DESTINATION",
+    "ERROR",
+];
+
+/// The maximum width to which a column is padded, so that one long cell does not widen every row.
+const COLUMN: usize = 48;
+
+/// The maximum number of characters of an error in a table. `show` prints the full error.
+const ERROR: usize = 200;
+
+/// The latest Unix time that RFC 3339 can represent.
+const LAST_SECOND: u64 = 253_402_300_799;
+
+/// Prints through a buffer. A broken pipe, for example from `head`, is not an error.
+pub(super) fn to(
+    out: &mut dyn Write,
+    print: impl FnOnce(&mut dyn Write) -> io::Result<()>,
+) -> Result<(), CommandError> {
+    let mut out = BufWriter::new(out);
+    match print(&mut out).and_then(|()| out.flush()) {
+        Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(failed(error)),
+        _ => Ok(()),
+    }
+}
+
+pub(super) fn json(value: &impl Serialize, out: &mut dyn Write) -> io::Result<()> {
+    writeln!(out, "{}", lines(&serde_json::to_string_pretty(value)?))
+}
+
+pub(super) fn count(number: u64, noun: &str) -> String {
+    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
+}
+
+fn time(ms: u64) -> String {
+    let at = UNIX_EPOCH + Duration::from_secs((ms / 1000).min(LAST_SECOND));
+    humantime::format_rfc3339_seconds(at).to_string()
+}
+
+/// Quotes a key for a command that is pasted into a shell.
+fn quoted(key: &str) -> String {
+    format!("'{}'", line(key).replace('\'', r"'\''"))
+}
+
+fn skipped_part(part: &SkippedPart, is_dry_run: bool, out: &mut dyn Write) -> io::Result<()> {
+    let verb = if is_dry_run { "would skip" } else { "skipped" };
+    let event = format!(
+        "event {} of {} at {}",
+        line(&part.id),
+        line(&part.key),
+        line(part.destination.as_deref().unwrap_or("all destinations"))
+    );
+    match part.item {
+        Some(item) => writeln!(
+            out,
+            "{verb} only {item} in {event}; its other items are kept"
+        ),
+        None => writeln!(out, "{verb} the whole {event}"),
+    }
+}
+
+/// Returns the number of keys in which `skip` removes only items.
+fn keys_losing_no_event(skipped: &[SkippedPart]) -> u64 {
+    let mut keys: HashSet<_> = skipped.iter().map(|part| part.key.as_str()).collect();
+    for part in skipped.iter().filter(|part| part.item.is_none()) {
+        keys.remove(part.key.as_str());
+    }
+    keys.len() as u64
+}
+
+pub(super) fn report(
+    command: &Command,
+    report: &Report,
+    skipped: &[SkippedPart],
+    out: &mut dyn Write,
+) -> io::Result<()> {
+    match command.what {
+        CommandKind::Show => report
+            .keys
+            .iter()
+            .try_for_each(|row| key(row, command, out))?,
+        _ => table(&report.keys, out)?,
+    }
+    for part in skipped {
+        skipped_part(part, command.dry_run, out)?;
+    }
+    let keys = report.keys.len() as u64;
+    write!(out, "{}", count(keys, "key"))?;
+    if report.changed {
+        write!(out, ", changed")?;
+    }
+    if command.dry_run {
+        let (events, verb) = match command.what {
+            CommandKind::Skip => (keys - keys_losing_no_event(skipped), "be removed"),
+            CommandKind::Drop => (report.events(), "be removed"),
+            CommandKind::Retry | CommandKind::Replay => (report.events(), "be sent"),
+            CommandKind::Stop | CommandKind::List | CommandKind::Show => {
+                (report.events(), "stay parked")
+            }
+        };
+        write!(out, "; dry run: {} would {verb}", count(events, "event"))?;
+    }
+    if let Some(next) = &report.next {
+        write!(out, "; the next page: --after {}", quoted(next))?;
+    }
+    writeln!(out)
+}
+
+/// Prints one line per key. Column headings are printed only to a terminal, because scripts treat every line as a key.
+pub(super) fn table(keys: &[Row], out: &mut dyn Write) -> io::Result<()> {
+    let cells = |row: &Row| {
+        let error = row.error.as_deref().unwrap_or("-");
+        let error = match error.char_indices().nth(ERROR) {
+            Some((end, _)) => &format!("{}…", &error[..end]),
+            None => error,
+        };
+        let destination = row.destination.as_deref().filter(|name| !name.is_empty());
+        [
+            &row.key,
+            row.state.name(),
+            &row.events.to_string(),
+            &row.source,
+            &row.kind,
+            &row.first,
+            destination.unwrap_or("-"),
+            error,
+        ]
+        .map(line)
+    };
+    let titles = (io::stdout().is_terminal() && !keys.is_empty()).then(|| TITLES.map(line));
+    let rows: Vec<_> = titles.into_iter().chain(keys.iter().map(cells)).collect();
+    let widths: [usize; TITLES.len()] = std::array::from_fn(|column| {
+        let widest = rows.iter().map(|row| row[column].chars().count()).max();
+        widest.unwrap_or(0).min(COLUMN)
+    });
+    for [cells @ .., error] in rows {
+        for (cell, width) in cells.iter().zip(widths) {
+            write!(out, "{cell:width$}  ")?;
+        }
+        writeln!(out, "{error}")?;
+    }
+    Ok(())
+}
+
+fn key(row: &Row, command: &Command, out: &mut dyn Write) -> io::Result<()> {
+    let (name, state, events) = (line(&row.key), row.state.name(), count(row.events, "event"));
+    writeln!(
+        out,
+        "key {name}  {state}  {events}  since {}\n",
+        time(row.since)
+    )?;
+    for parked in &row.all {
+        event(parked, out)?;
+    }
+    let more = row.events.saturating_sub(row.all.len() as u64);
+    if more > 0 && command.id.is_none() {
+        writeln!(
+            out,
+            "{}: see them with --events N or --id ID\n",
+            count(more, "more event")
+        )?;
+    }
+    Ok(())
+}
+
+/// Prints a field name and its values, one per line. Every value is indented so that it cannot be mistaken for another
+/// field.
+fn field(
+    out: &mut dyn Write,
+    mut name: &str,
+    values: impl IntoIterator<Item = impl AsRef<str>>,
+) -> io::Result<()> {
+    for value in values {
+        writeln!(
+            out,
+            "  {:12} {}",
+            std::mem::take(&mut name),
+            line(value.as_ref())
+        )?;
+    }
+    Ok(())
+}
+
+fn event(parked: &ParkedEvent, out: &mut dyn Write) -> io::Result<()> {
+    let event = &parked.event;
+    writeln!(out, "event {}", line(event.id()))?;
+    field(out, "source", [event.source()])?;
+    field(out, "type", [event.kind()])?;
+    field(out, "received", event.received_at().map(time))?;
+    field(out, "effect", [&event.effect])?;
+    field(out, "done at", &parked.done)?;
+    if let Some(failed) = &parked.failed {
+        field(out, "failed at", failed.destination.lines())?;
+        field(out, "error", failed.error.lines())?;
+        let (first, last) = (time(failed.first_at), time(failed.last_at));
+        field(
+            out,
+            "attempts",
+            [format!("{}, first {first}, last {last}", failed.attempts)],
+        )?;
+    } else {
+        field(out, "attempts", ["0, not attempted yet"])?;
+    }
+    let (whole, pair) = (event.whole(), |name: &str, value: &str| {
+        format!("{name}: {value}")
+    });
+    let body = if let Ok(received) = Received::read_unresolved(&whole) {
+        field(out, "flags", &received.context.flags)?;
+        field(out, "content type", received.content_type)?;
+        field(
+            out,
+            "headers",
+            received
+                .context
+                .headers
+                .iter()
+                .map(|(name, value)| pair(name, value)),
+        )?;
+        received.body
+    } else {
+        field(
+            out,
+            "attributes",
+            whole
+                .attributes
+                .iter()
+                .map(|(name, value)| pair(name, value)),
+        )?;
+        event.body.as_bytes().into()
+    };
+    if let Some(object) = whole.object() {
+        let kept = whole
+            .attribute(KEPT_ATTRIBUTE)
+            .map(|name| format!("{KEPT}{name}"));
+        let key = kept
+            .or(whole.object_location().map(|location| location.key))
+            .unwrap_or_default();
+        return field(
+            out,
+            "payload",
+            [format!(
+                "{}, in the payload store at {key}",
+                count(object.body_size as u64, "byte")
+            )],
+        );
+    }
+    let (form, text) = payload::readable(&body);
+    field(
+        out,
+        "payload",
+        [format!("{}, {form}", count(body.len() as u64, "byte"))],
+    )?;
+    for text in text.lines() {
+        writeln!(out, "    {}", lines(text))?;
+    }
+    writeln!(out)
+}
+
+pub(super) fn audit(records: &[Audit], limit: usize, out: &mut dyn Write) -> io::Result<()> {
+    for record in records {
+        let what = format!("{:?}", record.what).to_lowercase();
+        writeln!(out, "{}  {what} by {}", time(record.at), line(&record.who))?;
+        field(out, "reason", record.reason.lines())?;
+        field(
+            out,
+            "rate",
+            (record.rate > 0).then(|| record.rate.to_string()),
+        )?;
+        field(out, "keys", &record.keys)?;
+        field(out, "removed", &record.removed)?;
+    }
+    let more = if records.len() == limit {
+        "; raise --limit to see older records"
+    } else {
+        ""
+    };
+    writeln!(out, "{}{more}", count(records.len() as u64, "record"))
+}

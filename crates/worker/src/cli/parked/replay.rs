@@ -1,0 +1,183 @@
+//! `hookgate-worker replay` and `hookgate parked replay`: marks keys for retry and waits until they are unparked. The running workers deliver the
+//! events, so the replay continues if this command is interrupted.
+
+use std::collections::BTreeMap;
+use std::io::Write;
+use std::time::Duration;
+
+use clap::Args;
+use hookgate_delivery::history::WorkerHistory;
+use hookgate_delivery::parking::KeyState;
+use hookgate_delivery::parking::command::{Command, CommandKind, Report, Row, SkipUnit};
+use hookgate_delivery::program;
+use serde::Serialize;
+use tokio::time::{Instant, sleep};
+
+use super::print::{self, count};
+use super::store::{PROGRESS, ParkingAccess};
+use super::{RetryArgs, Selection};
+use crate::cli::source::WorkerLocator;
+use crate::cli::{CommandError, failed, runtime};
+
+/// The interval for polling the keys that are being replayed.
+const POLL: Duration = Duration::from_millis(250);
+
+/// The time without progress after which the command suggests possible causes.
+const STALLED: Duration = Duration::from_secs(15);
+
+const HELP: &str = "\
+All events of a selected key are replayed, including events that do not match the filters.
+The replay continues if this command is interrupted; use `parked stop` to stop it.
+The exit code is 1 if events are still parked afterwards.
+
+Examples:
+  hookgate-worker replay --key acme.orders.ann
+  hookgate-worker replay --source acme/orders --since 7d --rate 50 --dry-run";
+
+/// Redeliver parked events, in order within each key, and wait for the result
+#[derive(Debug, Args)]
+#[command(
+    after_help = HELP,
+    mut_arg("kind", |arg| arg.help("Select only keys with an event of this type; `*` matches any text")),
+    mut_arg("since", |arg| arg.help("Select only keys with an event received at or after this time: \
+        2026-01-31T12:00+01:00, 2026-01-31, today, Unix time, or an age such as 7d")),
+    mut_arg("until", |arg| arg.help("Select only keys with an event received before this time")),
+    mut_arg("rate", |arg| arg.help("The maximum number of events per second for all keys together, per worker; 0 \
+        for no limit")),
+)]
+pub struct ReplayCommand<L: WorkerLocator> {
+    #[command(flatten)]
+    paced: RetryArgs<L>,
+}
+
+/// The result of a replay, in the form that `--json` prints.
+#[derive(Serialize)]
+struct ReplayReport {
+    #[serde(flatten)]
+    report: Report,
+    /// The keys that failed again and are still parked.
+    failed: Vec<Row>,
+}
+
+impl<L: WorkerLocator> ReplayCommand<L> {
+    /// Runs the command.
+    pub fn run(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), CommandError> {
+        let (common, command) = self.paced.command(CommandKind::Replay, None)?;
+        let which = &self.paced.change.which;
+        let replayed = runtime()?.block_on(async {
+            let store = ParkingAccess::open(&common.config, command.changes()).await?;
+            if command.changes() && store.is_stopped_worker() {
+                return Err(failed("no worker is running here\n\
+                    hint: start the worker first, or use `parked retry`, which does not need a running worker"));
+            }
+            let selected = (&command, which.destination.as_deref());
+            let report = store.run(selected, SkipUnit::Item, &WorkerHistory::default(), err).await?.report;
+            let failed = match report.changed {
+                true => watch(&store, which, &report, err).await?,
+                false => Vec::new(),
+            };
+            Ok(ReplayReport { report, failed })
+        })?;
+        let (keys, again) = (
+            replayed.report.keys.len() as u64,
+            replayed.failed.len() as u64,
+        );
+        print::to(out, |out| match (common.json, replayed.report.changed) {
+            (true, _) => print::json(&replayed, out),
+            (false, false) => print::report(&command, &replayed.report, &[], out),
+            (false, true) => {
+                print::table(&replayed.failed, out)?;
+                writeln!(out, "{} of {} unparked", keys - again, count(keys, "key"))
+            }
+        })?;
+        match again {
+            0 => Ok(()),
+            _ => Err(failed(format!(
+                "{} parked again\nhint: `{} parked show` prints the errors",
+                count(again, "key"),
+                program::name()
+            ))),
+        }
+    }
+}
+
+/// Waits until the replay of every key has finished. Returns the keys that failed again.
+async fn watch(
+    store: &ParkingAccess,
+    which: &Selection,
+    report: &Report,
+    err: &mut dyn Write,
+) -> Result<Vec<Row>, CommandError> {
+    let mut left: BTreeMap<_, _> = report
+        .keys
+        .iter()
+        .map(|row| (row.key.clone(), row.events))
+        .collect();
+    let amount = |left: &BTreeMap<String, u64>| {
+        format!(
+            "{} of {}",
+            count(left.values().sum(), "event"),
+            count(left.len() as u64, "key")
+        )
+    };
+    let (mut told, mut told_at, mut moved_at) = (amount(&left), Instant::now(), Instant::now());
+    let _ = writeln!(err, "replaying {told}");
+    let (mut list, mut failed) = (Command::default(), Vec::new());
+    list.which.key.clone_from(&which.filter.key);
+    while !left.is_empty() {
+        let page = store
+            .page(
+                &list,
+                which.destination.as_deref(),
+                SkipUnit::Item,
+                &WorkerHistory::default(),
+            )
+            .await
+            .map_err(|(code, what)| {
+                (
+                    code,
+                    format!(
+                        "{}\nthe replay continues without this command: see `parked list`",
+                        what.trim_end()
+                    ),
+                )
+            })?;
+        // Workers retry keys in name order, so progress happens on the first page that has an unfinished key.
+        let next = page.report.next.clone();
+        match settle(&mut left, page.report, &mut failed) {
+            true => list.after = next,
+            false => sleep(POLL).await,
+        }
+        if told_at.elapsed() >= PROGRESS {
+            told_at = Instant::now();
+            if std::mem::replace(&mut told, amount(&left)) != told {
+                moved_at = told_at;
+            }
+            let hint = match moved_at.elapsed() >= STALLED {
+                true => "; check that a worker is running and the destination is up",
+                false => "",
+            };
+            let _ = writeln!(err, "{told} left{hint}");
+        }
+    }
+    Ok(failed)
+}
+
+/// Removes the keys whose replay has finished, according to `page`, from `left`. Returns whether all replayed keys on
+/// the page have finished.
+fn settle(left: &mut BTreeMap<String, u64>, page: Report, failed: &mut Vec<Row>) -> bool {
+    let later = page.next.map(|last| left.split_off(&format!("{last}\0")));
+    let covered = std::mem::replace(left, later.unwrap_or_default());
+    let before = left.len();
+    for row in page
+        .keys
+        .into_iter()
+        .filter(|row| covered.contains_key(&row.key))
+    {
+        match row.state {
+            KeyState::Retry => drop(left.insert(row.key, row.events)),
+            KeyState::Parked => failed.push(row),
+        }
+    }
+    left.len() == before
+}

@@ -1,0 +1,199 @@
+//! Gives commands access to the parking store: a DynamoDB table, a PostgreSQL database, a stopped worker's file, or the
+//! admin listener of the running worker that has the file open.
+
+use std::io::Write;
+use std::time::Duration;
+
+use hookgate_delivery::clock::wall_ms;
+use hookgate_delivery::history::WorkerHistory;
+use hookgate_delivery::parking::command::{
+    Audit, Command, CommandKind, DetailedReport, RelatedStores, SkipUnit, scope_of,
+};
+use hookgate_delivery::parking::{Parking as _, ParkingError};
+use hookgate_parking::any::{AnyParking, ParkingSettings};
+use hookgate_parking::file::FileParking;
+use http::{Method, StatusCode};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
+
+use super::print::count;
+use crate::cli::admin_client::{LATER, ask};
+use crate::cli::source::WorkerLocator;
+use crate::cli::{CommandError, failed};
+use crate::config::admin::AdminEndpoint;
+
+/// The interval between progress lines.
+pub(super) const PROGRESS: Duration = Duration::from_secs(2);
+
+pub(crate) enum ParkingAccess {
+    Store(AnyParking),
+    Worker(Box<AdminEndpoint>),
+}
+
+impl ParkingAccess {
+    pub async fn open(config: &impl WorkerLocator, writes: bool) -> Result<Self, CommandError> {
+        let (settings, proxy) = outside_runtime(|| config.parking())?;
+        let opened = match &settings {
+            ParkingSettings::File(directory) => {
+                if !writes {
+                    hide_panics_of_redb();
+                }
+                FileParking::open_for_command(directory, writes).map(AnyParking::File)
+            }
+            remote => AnyParking::open(remote, proxy).await,
+        };
+        match opened {
+            Err(ParkingError::InUse(_)) => Ok(Self::Worker(
+                outside_runtime(|| config.endpoint(true))?.into(),
+            )),
+            opened => opened.map(Self::Store).map_err(failed),
+        }
+    }
+
+    /// Returns whether the store is the file of a worker that is not running.
+    pub fn is_stopped_worker(&self) -> bool {
+        matches!(self, Self::Store(AnyParking::File(_)))
+    }
+
+    pub async fn page(
+        &self,
+        command: &Command,
+        destination: Option<&str>,
+        unit: SkipUnit,
+        history: &WorkerHistory,
+    ) -> Result<DetailedReport, CommandError> {
+        let report = match (self, destination) {
+            (Self::Store(parking), _) => {
+                let related = RelatedStores {
+                    history: history.clone(),
+                    kept: None,
+                };
+                let scope = scope_of(destination);
+                let page = Box::pin(command.page_in(parking, scope, unit, &related, wall_ms()));
+                return page.await.map_err(failed);
+            }
+            // An older worker, which would remove all items of a split event, rejects this path.
+            (Self::Worker(worker), _) if command.what == CommandKind::Skip => {
+                return post(worker, "/parked/skip-page", &(destination, unit, command)).await;
+            }
+            (Self::Worker(worker), None) => post(worker, "/parked/page", command).await?,
+            // An older worker would ignore an additional field, and change the events of all destinations.
+            (Self::Worker(worker), Some(name)) => {
+                post(worker, "/parked/destination-page", &(name, command)).await?
+            }
+        };
+        Ok(DetailedReport {
+            report,
+            skipped: Vec::new(),
+        })
+    }
+
+    pub async fn audit(&self, limit: usize) -> Result<Vec<Audit>, CommandError> {
+        match self {
+            Self::Store(parking) => parking.audit(limit).await.map_err(failed),
+            Self::Worker(worker) => post(worker, "/parked/audit", &limit).await,
+        }
+    }
+
+    /// Runs a command page by page, up to its limit, and prints progress to `err`.
+    pub async fn run(
+        &self,
+        (command, destination): (&Command, Option<&str>),
+        unit: SkipUnit,
+        history: &WorkerHistory,
+        err: &mut dyn Write,
+    ) -> Result<DetailedReport, CommandError> {
+        let mut all = DetailedReport::default();
+        let mut rest = command.clone();
+        let began = Instant::now();
+        let mut ticks = interval_at(began + PROGRESS, PROGRESS);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
+        loop {
+            let so_far = count(all.report.keys.len() as u64, "key");
+            let tell = || {
+                let _ = writeln!(err, "{so_far} after {} s", began.elapsed().as_secs());
+            };
+            match telling(
+                self.page(&rest, destination, unit, history),
+                &mut ticks,
+                tell,
+            )
+            .await
+            {
+                Ok(page) => all.extend(page),
+                Err((code, what)) if all.report.changed => {
+                    return Err((
+                        code,
+                        format!(
+                            "{}\n{so_far} changed before this error: see `parked audit`",
+                            what.trim_end()
+                        ),
+                    ));
+                }
+                Err(refusal) => return Err(refusal),
+            }
+            rest.after.clone_from(&all.report.next);
+            rest.limit = command
+                .limit
+                .map(|limit| limit.saturating_sub(all.report.keys.len()));
+            if rest.after.is_none() || rest.limit == Some(0) {
+                return Ok(all);
+            }
+        }
+    }
+}
+
+/// Runs a call of a [`WorkerLocator`] on another thread. It may block on a runtime of its own to fetch secrets from AWS.
+pub(super) fn outside_runtime<T: Send>(call: impl FnOnce() -> T + Send) -> T {
+    std::thread::scope(|scope| scope.spawn(call).join())
+        .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+}
+
+/// Suppresses redb's panic output, so that it does not precede the error message about a damaged file.
+fn hide_panics_of_redb() {
+    let print = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        if panic
+            .location()
+            .is_none_or(|at| !at.file().contains("/redb"))
+        {
+            print(panic);
+        }
+    }));
+}
+
+/// Awaits `work` and calls `tell` on every tick until it completes.
+async fn telling<T>(
+    work: impl Future<Output = T>,
+    ticks: &mut Interval,
+    mut tell: impl FnMut(),
+) -> T {
+    let mut work = std::pin::pin!(work);
+    loop {
+        tokio::select! {
+            done = &mut work => return done,
+            _ = ticks.tick() => tell(),
+        }
+    }
+}
+
+/// Posts a command to the running worker and parses the JSON response.
+async fn post<T: DeserializeOwned>(
+    worker: &AdminEndpoint,
+    path: &str,
+    asked: &impl Serialize,
+) -> Result<T, CommandError> {
+    let body = serde_json::to_vec(asked).map_err(failed)?;
+    match ask(worker, Method::POST, path, body, LATER).await? {
+        (StatusCode::OK, body) => serde_json::from_slice(&body).map_err(failed),
+        (StatusCode::NOT_FOUND, _) => Err(failed(
+            "the running worker is older than this command\n\
+             hint: restart the worker with this release, or run the command from the worker's release",
+        )),
+        (_, body) => Err(failed(format!(
+            "the worker returned an error: {}",
+            String::from_utf8_lossy(&body)
+        ))),
+    }
+}

@@ -1,0 +1,117 @@
+//! The `destinations test` command of both programs: sends one sample event to an HTTP destination, and explains a failure.
+
+use std::io::Write;
+use std::path::Path;
+
+use hookgate_config::problem::nearest;
+use hookgate_delivery::program;
+use hookgate_destinations::ConfiguredDestination;
+use hookgate_destinations::http::Http;
+use hookgate_engine::reshape::Reshaper;
+use hookgate_message::escape;
+
+use super::{CONFIG, CommandError, failed, runtime};
+use crate::assembly::plan::WorkerPlan;
+use crate::config::{self, Program};
+use crate::sample::{self, SampleFailure};
+
+pub(super) fn run(
+    name: &str,
+    path: &Path,
+    out: &mut dyn Write,
+    err: &mut dyn Write,
+) -> Result<(), CommandError> {
+    let loaded =
+        config::load_either(path, false).map_err(|problems| (CONFIG, problems.to_string()))?;
+    if loaded.problems.iter().next().is_some() {
+        writeln!(err, "{}", loaded.problems).map_err(failed)?;
+    }
+    match &loaded.settings {
+        Program::Worker(worker) => test_destination(&worker.plan, name, out),
+        Program::Relay(relay) => {
+            let all = relay
+                .destinations
+                .iter()
+                .map(|(name, to)| (name.as_str(), &to.call));
+            send_sample(find(all, name)?, None, out)
+        }
+    }
+}
+
+/// Sends a sample event to one of a worker's destinations.
+pub fn test_destination(
+    plan: &WorkerPlan,
+    name: &str,
+    out: &mut dyn Write,
+) -> Result<(), CommandError> {
+    let all = plan
+        .routing
+        .sorted()
+        .into_iter()
+        .map(|(name, to)| (name, &to.destination.call));
+    let reshaper = plan
+        .routing
+        .get(name)
+        .and_then(|to| to.declaration.reshaper.as_deref());
+    send_sample(find(all, name)?, reshaper, out)
+}
+
+fn find<'a>(
+    all: impl Iterator<Item = (&'a str, &'a ConfiguredDestination)> + Clone,
+    name: &str,
+) -> Result<&'a Http, CommandError> {
+    match all.clone().find(|(other, _)| *other == name) {
+        Some((_, ConfiguredDestination::Http(http))) => Ok(http),
+        Some((_, ConfiguredDestination::Unavailable(unavailable))) => {
+            Err((CONFIG, format!("error: {}", unavailable.reason)))
+        }
+        Some(_) => Err(failed(format!(
+            "{name:?} is not an HTTP destination
+hint: `{} check` tests the other kinds without writing to them",
+            program::name()
+        ))),
+        None => {
+            let hint = nearest(name, "destinations", all.map(|(name, _)| name));
+            Err(failed(format!(
+                "there is no destination {name:?}
+hint: {hint}"
+            )))
+        }
+    }
+}
+
+fn send_sample(
+    http: &Http,
+    reshaper: Option<&Reshaper>,
+    out: &mut dyn Write,
+) -> Result<(), CommandError> {
+    let (id, signed) = (
+        sample::new_id(),
+        if http.is_signed() {
+            "signed"
+        } else {
+            "unsigned"
+        },
+    );
+    writeln!(out, "sending the {signed} event {id} to {}", http.origin()).map_err(failed)?;
+    let runtime = runtime()?;
+    let result = runtime.block_on(sample::send(http, reshaper, &id));
+    // A pending DNS lookup must not delay the exit.
+    runtime.shutdown_background();
+    let Some(SampleFailure {
+        message,
+        hint,
+        consequence,
+    }) = result.failure
+    else {
+        let (status, elapsed) = (
+            result.status.unwrap_or_default(),
+            result.elapsed.as_millis(),
+        );
+        return writeln!(out, "ok: {status} in {elapsed} ms").map_err(failed);
+    };
+    Err(failed(format!(
+        "{}\nhint: {hint}\nnote: after this result, the worker would {consequence}",
+        escape::line(&message)
+    )))
+}

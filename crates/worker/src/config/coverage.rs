@@ -1,0 +1,218 @@
+//! Compares the routes with the gateway's sources, which only `hookgate.toml` has in the same file.
+
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+
+use hookgate_config::problem::{KeyPath, Problem, nearest_of_few};
+use hookgate_delivery::pattern::fits;
+use hookgate_engine::reshape::script::Script;
+use hookgate_engine::routing::route::unmatched::Unmatched;
+use hookgate_engine::routing::route::{
+    FilteredRoute, NOTIFICATION_PREFIX, Route, RouteIndex, SYSTEM, can_match,
+};
+use hookgate_net::forward::RequestMode;
+
+use super::file::File;
+use super::pattern_lint::{
+    impossible_comparison, impossible_name, impossible_type, never_equals, never_matches,
+};
+use super::routes;
+
+/// The properties of a source that routes depend on.
+pub struct RoutedSource<'a> {
+    /// The tenant's name.
+    pub tenant: &'a str,
+    /// The source's name.
+    pub name: &'a str,
+    /// The plugin's name, with which the type of each event starts.
+    pub plugin: &'a str,
+    /// False if every event has the type `PLUGIN.event`.
+    pub has_types: bool,
+    /// Whether messages keep the provider's signature.
+    pub keeps_signature: bool,
+    /// The source's table in the file.
+    pub at: KeyPath,
+}
+
+/// The sources whose tenant and name a route matches.
+#[derive(Clone, Default)]
+struct MatchedSources<'a> {
+    names: BTreeSet<&'a str>,
+    /// The plugins, each with whether any of its sources has types.
+    plugins: BTreeMap<&'a str, bool>,
+}
+
+/// Warns of sources whose events would be parked, routes without a source, and destinations that will miss a signature.
+pub(super) fn check(
+    file: &File,
+    routes: &[(KeyPath, FilteredRoute)],
+    sources: &[RoutedSource<'_>],
+) -> Vec<Problem> {
+    let index = routes::index(file, routes);
+    let mut problems = Vec::new();
+    let originals = file
+        .all_destinations()
+        .filter(|to| to.written.request == Some(RequestMode::Original));
+    let originals: HashSet<_> = originals.map(|to| to.name).collect();
+    let mut matched = vec![MatchedSources::default(); routes.len()];
+    for source in sources {
+        let mut is_routed = false;
+        let mut original = None;
+        for (position, route) in routes_of(&index, source) {
+            matched[position].names.insert(source.name);
+            *matched[position].plugins.entry(source.plugin).or_default() |= source.has_types;
+            if route.kinds().any(|kind| can_match(kind, source.plugin)) {
+                is_routed = true;
+                original = original.or(route.to.iter().find(|name| originals.contains(*name)));
+            }
+        }
+        if !is_routed {
+            let what = "no route matches this source, so its events will be parked";
+            problems.push(Problem::warning(source.at.clone(), what).hint(if file.is_api_tenant {
+                "add a route that delivers or drops them".into()
+            } else {
+                format!("add [[tenants.{}.routes]] with `to = [\"NAME\"]`, or with `to = []` to drop them", source.tenant)
+            }));
+        }
+        problems.extend(partly_routed(&index, source, file.is_api_tenant));
+        if let Some(name) = original.filter(|_| !source.keeps_signature) {
+            let what = format!(
+                "the destination `{name}` has `request = \"original\"`, but this source's requests reach it without \
+                 the provider's signature\nhint: if the application verifies that signature, set `keep_signature = true`"
+            );
+            problems.push(Problem::warning(source.at.then("keep_signature"), what));
+        }
+    }
+    let tenants: BTreeSet<_> = sources.iter().map(|source| source.tenant).collect();
+    if !tenants.is_empty() {
+        for ((at, (route, filter)), matched) in routes.iter().zip(&matched) {
+            problems.extend(unused_patterns(at, route, matched, &tenants));
+            for kind in filter.iter().flat_map(Script::compared_types) {
+                if !kind.starts_with(NOTIFICATION_PREFIX)
+                    && impossible_comparison(route, &kind).is_none()
+                    && let Some(hint) = matched.type_hint(&kind)
+                {
+                    problems
+                        .push(Problem::warning(at.then("when"), never_equals(&kind)).hint(hint));
+                }
+            }
+        }
+    }
+    problems
+}
+
+fn routes_of<'a>(
+    index: &'a RouteIndex,
+    source: &RoutedSource<'_>,
+) -> impl Iterator<Item = (usize, &'a Route)> {
+    index
+        .of_tenant(source.tenant)
+        .filter(|(_, route)| route.names_source(source.name))
+}
+
+/// Returns a warning if a source has routes for only some types, and the others would park their keys.
+pub(super) fn partly_routed(
+    index: &RouteIndex,
+    source: &RoutedSource<'_>,
+    is_for_api: bool,
+) -> Option<Problem> {
+    let RoutedSource {
+        tenant,
+        name,
+        plugin,
+        ..
+    } = source;
+    let kinds = || routes_of(index, source).flat_map(|(_, route)| route.provider_kinds());
+    // Only a `*` of a pattern can match this `*`.
+    let every_type = format!("{plugin}.*");
+    if !kinds().any(|kind| can_match(kind, plugin))
+        || kinds().any(|kind| fits(kind, &every_type))
+        || index.skips_unmatched(None, tenant, name, plugin)
+    {
+        return None;
+    }
+    let what = format!(
+        "the source `{name}` has routes for only some event types, so an event of any other type will park its key and \
+         block the later ones"
+    );
+    let hint = match index.unmatched_for(None, tenant) {
+        Unmatched::Skip => "add a route of the tenant for this source: global routes skip nothing for a tenant that has destinations".into(),
+        Unmatched::Park if is_for_api => "set `unmatched` to `skip` in the tenant's routing settings or in a route's form, or add a route for all types".into(),
+        Unmatched::Park => format!("set `unmatched = \"skip\"` in [worker] or in [tenants.{tenant}], or add a route without `type`"),
+    };
+    Some(Problem::warning(source.at.clone(), what).hint(hint))
+}
+
+/// Warns of each pattern that matches no event of any source, unless [`super::pattern_lint`] does.
+fn unused_patterns(
+    at: &KeyPath,
+    route: &Route,
+    matched: &MatchedSources<'_>,
+    tenants: &BTreeSet<&str>,
+) -> Vec<Problem> {
+    if impossible_name(&route.tenant).is_some() || route.provider_kinds().next().is_none() {
+        return Vec::new();
+    }
+    let has_tenant = if route.tenant.contains('*') {
+        tenants.iter().any(|tenant| fits(&route.tenant, tenant))
+    } else {
+        tenants.contains(route.tenant.as_str())
+    };
+    if !has_tenant {
+        // A tenant's route has no key `tenant`.
+        let at = if routes::is_owned(at) {
+            at.clone()
+        } else {
+            at.then("tenant")
+        };
+        let what = "this route can never match, because no such tenant has a source";
+        let hint = nearest_of_few(
+            &route.tenant,
+            "tenants with sources",
+            tenants.iter().copied(),
+        );
+        return vec![Problem::warning(at, what).hint(hint)];
+    }
+    let mut problems = Vec::new();
+    for pattern in route.sources() {
+        let is_used = matched.names.iter().any(|name| fits(pattern, name))
+            || (route.names_notifications() && fits(pattern, SYSTEM));
+        if !is_used && impossible_name(pattern).is_none() {
+            let what = never_matches(&route.source, pattern, "there is no such source");
+            problems.push(
+                Problem::warning(at.then("source"), what)
+                    .hint("use the source's name, which is the last part of its URL"),
+            );
+        }
+    }
+    for pattern in route
+        .provider_kinds()
+        .filter(|pattern| impossible_type(pattern).is_none())
+    {
+        if let Some(hint) = matched.type_hint(pattern) {
+            let what = never_matches(&route.kind, pattern, "no source has such a type");
+            problems.push(Problem::warning(at.then("type"), what).hint(hint));
+        }
+    }
+    problems
+}
+
+impl MatchedSources<'_> {
+    /// Returns a hint if there are sources, and `pattern` matches none of their types.
+    fn type_hint(&self, pattern: &str) -> Option<String> {
+        let first = self.plugins.keys().next()?;
+        let mut hint = format!("a type starts with the plugin's name, as in \"{first}.*\"");
+        for (plugin, has_types) in self
+            .plugins
+            .iter()
+            .filter(|(plugin, _)| can_match(pattern, plugin))
+        {
+            if *has_types || fits(pattern, &format!("{plugin}.event")) {
+                return None;
+            }
+            hint = format!(
+                "every event has the type \"{plugin}.event\", until the source sets the option `type`"
+            );
+        }
+        Some(hint)
+    }
+}

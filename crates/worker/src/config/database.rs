@@ -1,0 +1,123 @@
+//! Converts a `[databases.NAME]` section to settings. Messages never include the URL, which may contain a password.
+
+use hookgate_config::problem::{KeyPath, Problem, nearest_of_few};
+use hookgate_config::secret::{ProcessEnvironment, SecretRef};
+use hookgate_delivery::processed;
+use hookgate_history::Location;
+use hookgate_postgres::{DatabaseSettings, schema_name};
+
+use super::file::{Database, File, Horizon};
+use super::loader::Loader;
+use crate::config::bounds;
+
+/// Reads the database called `name`. `at` is the key that refers to it, for error messages.
+pub(super) fn named(
+    file: &File,
+    name: &str,
+    at: KeyPath,
+    loader: &mut Loader<'_>,
+) -> Option<DatabaseSettings> {
+    let Some(written) = file.databases.get(name) else {
+        // Do not print the name, because the user may have written a URL with a password here.
+        let hint = match file.databases.is_empty() || name.contains(':') {
+            true => "set the URL as `url` in [databases.NAME], and write that NAME here".into(),
+            false => nearest_of_few(name, "databases", file.databases.keys().map(String::as_str)),
+        };
+        loader.error(at, format!("there is no such database\nhint: {hint}"));
+        return None;
+    };
+    read(name, written, &file.horizon, loader)
+}
+
+/// Returns the location of a store that has a schema of its own in the database `name`. The schema's name ends with `suffix`.
+pub(super) fn store(
+    file: &File,
+    name: &str,
+    suffix: &str,
+    at: &KeyPath,
+    loader: &mut Loader<'_>,
+) -> Option<Location> {
+    /// The maximum length of a database's `schema` that leaves room for `_history` or `_control`.
+    const MAX_SCHEMA: usize = 55;
+    let settings = named(file, name, at.clone(), loader)?;
+    let is_long = settings.schema.len() > MAX_SCHEMA;
+    loader.refuse(
+        at.clone(),
+        is_long.then_some("the database's `schema` must have at most 55 characters"),
+    );
+    Some(Location::Postgres {
+        schema: format!("{}_{suffix}", settings.schema),
+        connect: settings.for_store(),
+    })
+}
+
+/// Reads `[databases.NAME]`.
+pub(super) fn read(
+    name: &str,
+    written: &Database,
+    horizon: &Horizon,
+    loader: &mut Loader<'_>,
+) -> Option<DatabaseSettings> {
+    let at = |key| KeyPath::new(&["databases", name, key]);
+    let horizon = processed::Horizon {
+        queue_retention: horizon.queue_retention,
+        dead_letter_retention: horizon.dead_letter_retention,
+        parking_age: horizon.parking_age,
+        retry_window: horizon.retry_window,
+    };
+    let too_short = horizon.objection(written.processed_ttl);
+    loader.refuse(at("processed_ttl"), too_short.as_deref());
+    loader.refuse(
+        at("max_connections"),
+        bounds::connections(written.max_connections),
+    );
+    let schema = loader.take(&at("schema"), schema_name(&written.schema));
+    let password = written.password.as_ref();
+    let password = password.and_then(|place| loader.password(&at("password"), place));
+    let mut settings = url(written, &at("url"), loader)?;
+    if settings.is_unverified() {
+        let what = "with this `sslmode`, the server's certificate is not verified, so anyone on the network path could \
+            pose as the database\n\
+            hint: use `sslmode=verify-full`, with `sslrootcert=FILE` for a private certificate authority";
+        loader.add(Problem::warning(at("url"), what));
+    }
+    match password {
+        Some(password) => settings.set_password(password.expose()),
+        None => settings.read_password_variable(&ProcessEnvironment),
+    }
+    settings.schema = schema?;
+    settings.max_connections = written.max_connections.min(bounds::MAX_CONNECTIONS);
+    (settings.processed_ttl, settings.horizon) = (written.processed_ttl, horizon);
+    Some(settings)
+}
+
+fn url(written: &Database, at: &KeyPath, loader: &mut Loader<'_>) -> Option<DatabaseSettings> {
+    let missing = "this key is required\nhint: write \"postgres://USER@HOST/DATABASE\", or \"env:DATABASE_URL\"";
+    let text = loader.take(at, written.url.as_deref().ok_or(missing))?;
+    if let Some(place) = SecretRef::parse(text.trim()) {
+        let url = loader.read(at, &place)?;
+        let settings =
+            DatabaseSettings::below(&String::from_utf8_lossy(url.expose()), loader.directory);
+        let cause = url
+            .oddity()
+            .map_or(String::new(), |odd| format!(" looks wrong ({odd})"));
+        return loader.take(
+            at,
+            settings.map_err(|error| format!("{place}{cause}: {error}")),
+        );
+    }
+    let settings = loader.take(at, DatabaseSettings::below(text, loader.directory))?;
+    if settings.has_password() {
+        let what = "the URL contains a password, which must not be stored in this file\n\
+            hint: set `password = \"env:NAME\"`, or give the whole URL as \"env:NAME\"";
+        loader.error(at.clone(), what);
+    }
+    Some(settings)
+}
+
+/// Parses a database URL from the command line. If the URL has no password, `PGPASSWORD` is used.
+pub fn of_flag(url: &str) -> Result<DatabaseSettings, hookgate_postgres::UrlError> {
+    let mut settings = DatabaseSettings::from_url(url)?;
+    settings.read_password_variable(&ProcessEnvironment);
+    Ok(settings)
+}

@@ -1,0 +1,228 @@
+//! Builds destinations from `[destinations.NAME]` sections. Messages never include the URL, which may contain a token.
+
+use hookgate_config::problem::KeyPath;
+use hookgate_delivery::breaker;
+use hookgate_delivery::breaker::Breaker;
+use hookgate_delivery::broker::MOST_HIDDEN;
+use hookgate_delivery::destination::Destination;
+use hookgate_delivery::destination::pace::Pace;
+use hookgate_destinations::ConfiguredDestination;
+use hookgate_destinations::postgres::{Postgres, PostgresSettings};
+use hookgate_destinations::sqs::Queue;
+use hookgate_postgres::DatabaseSettings;
+use http::Uri;
+
+use super::file::{Destination as Written, Retry};
+use super::loader::Loader;
+use crate::config::bounds;
+
+pub(super) const HTTP: &str = "HTTP destinations";
+const DATABASE: &str = "database destinations";
+pub(super) const MERGE: &str = "destinations with `merge`";
+const QUEUE: &str = "queue destinations";
+pub(super) const KAFKA: &str = "a worker's Kafka destinations";
+
+/// Validates the limits that all kinds of destination have. Returns the circuit breaker's limits.
+pub(super) fn limits(
+    written: &Written,
+    at: impl Fn(&str) -> KeyPath,
+    loader: &mut Loader<'_>,
+) -> breaker::Limits {
+    for (key, wrong) in [
+        ("timeout", bounds::timeout(written.timeout)),
+        (
+            "connect_timeout",
+            bounds::not_zero(&written.connect_timeout),
+        ),
+        ("max_concurrent", bounds::not_zero(&written.max_concurrent)),
+        (
+            "breaker_failures",
+            bounds::not_zero(&written.breaker_failures),
+        ),
+    ] {
+        loader.refuse(at(key), wrong);
+    }
+    breaker::Limits {
+        failures: written.breaker_failures,
+        rest: written
+            .breaker_rest
+            .unwrap_or(breaker::Limits::default().rest),
+    }
+}
+
+/// Reports an error for each key that applies only to another kind of destination.
+pub(super) fn refuse_others(
+    kind: &str,
+    written: &Written,
+    at: impl Fn(&str) -> KeyPath,
+    loader: &mut Loader<'_>,
+) {
+    let waits_otherwise = written.connect_timeout != Written::default().connect_timeout;
+    for (key, is_given, of) in [
+        ("url", written.url.is_some(), HTTP),
+        ("secrets", !written.secrets.is_empty(), HTTP),
+        ("connect_timeout", waits_otherwise && kind != KAFKA, HTTP),
+        ("request", written.request.is_some(), HTTP),
+        ("wrap_cloudevents", written.wrap_cloudevents, HTTP),
+        ("headers", !written.headers.is_empty(), HTTP),
+        ("secret_headers", !written.secret_headers.is_empty(), HTTP),
+        ("basic_auth", written.basic_auth.is_some(), HTTP),
+        ("oauth2", written.oauth2.is_some(), HTTP),
+        (
+            "certificate_authorities",
+            written.certificate_authorities.is_some(),
+            HTTP,
+        ),
+        (
+            "client_certificate",
+            written.client_certificate.is_some(),
+            HTTP,
+        ),
+        ("client_key", written.client_key.is_some(), HTTP),
+        ("proxy", written.proxy.is_some(), HTTP),
+        ("retry_statuses", !written.retry_statuses.is_empty(), HTTP),
+        ("park_statuses", !written.park_statuses.is_empty(), HTTP),
+        ("function", written.function.is_some(), DATABASE),
+        ("inbox", written.inbox.is_some(), DATABASE),
+        ("merge", written.merge.is_some(), MERGE),
+        ("kafka", written.kafka.is_some(), KAFKA),
+        (
+            "database",
+            written.database.is_some() && kind != MERGE,
+            DATABASE,
+        ),
+        (
+            "max_concurrent",
+            kind == MERGE && written.max_concurrent != Written::default().max_concurrent,
+            "destinations without `merge`",
+        ),
+        ("first_sequence", written.first_sequence.is_some(), DATABASE),
+    ] {
+        let hint = match key {
+            "url" | "database" | "kafka" | "function" | "inbox" if kind != HTTP => {
+                "configure two separate destinations"
+            }
+            "connect_timeout" if written.database.is_some() => {
+                "add `connect_timeout=SECONDS` to the database's URL"
+            }
+            "max_concurrent" => "set `merge.max_events` instead",
+            _ => "remove this key",
+        };
+        if is_given && of != kind {
+            let kind = if kind == HTTP {
+                "this destination"
+            } else {
+                kind
+            };
+            loader.error(
+                at(key),
+                format!("this key applies only to {of}, not to {kind}\nhint: {hint}"),
+            );
+        }
+    }
+}
+
+/// Builds an SQS destination. `name` is set unless it belongs to a relay.
+pub(super) fn queue(
+    (url, name): (&str, Option<&str>),
+    written: &Written,
+    attempts: u32,
+    at: impl Fn(&str) -> KeyPath,
+    loader: &mut Loader<'_>,
+) -> Destination<ConfiguredDestination> {
+    refuse_others(QUEUE, written, &at, loader);
+    let pace = Pace::new(written.max_concurrent, 0).with_interval(written.interval());
+    loader.refuse(at("queue"), bounds::queue_url(url.trim()));
+    let queue = Queue::new(url.trim(), written.timeout, pace, loader.aws.proxy.clone());
+    Destination {
+        call: ConfiguredDestination::Queue(Box::new(match name {
+            Some(name) => queue.for_worker(name),
+            None => queue,
+        })),
+        breaker: Breaker::new(limits(written, &at, loader).within(attempts)),
+    }
+}
+
+/// Builds a PostgreSQL destination. `database` is `None` if its section had an error, which has already been reported.
+/// `at` returns a key's path for error messages.
+pub(super) fn postgres(
+    (name, written): (&str, &Written),
+    database: Option<DatabaseSettings>,
+    attempts: u32,
+    at: impl Fn(&str) -> KeyPath,
+    loader: &mut Loader<'_>,
+) -> Option<Destination<ConfiguredDestination>> {
+    let limits = limits(written, &at, loader);
+    refuse_others(DATABASE, written, &at, loader);
+    let inbox = written.inbox.unwrap_or(written.function.is_none());
+    let function = match written.function.as_deref() {
+        Some(name) => Some(loader.take(&at("function"), hookgate_postgres::function_name(name))?),
+        None if inbox => None,
+        None => {
+            let what = "events would be discarded, because the inbox is disabled and there is no function\n\
+                 hint: set `function`";
+            loader.error(at("inbox"), what);
+            return None;
+        }
+    };
+    let call = Postgres::new(PostgresSettings {
+        name: name.to_owned(),
+        database: database?,
+        function,
+        inbox,
+        first_sequence: written.first_sequence,
+        timeout: written.timeout,
+        max_concurrent: written.max_concurrent,
+        max_per_second: 0,
+    })
+    .with_interval(written.interval());
+    Some(Destination {
+        call: ConfiguredDestination::Postgres(Box::new(call)),
+        breaker: Breaker::new(limits.within(attempts)),
+    })
+}
+
+pub(super) fn parse_url(text: &str) -> Result<Uri, &'static str> {
+    if hookgate_postgres::is_url(text) {
+        return Err("this is a database URL\n\
+             hint: move it to `url` in [databases.main], and write `database = \"main\"` here");
+    }
+    let url = text.trim().parse::<Uri>().ok();
+    let url = url
+        .filter(|url| matches!(url.scheme_str(), Some("http" | "https")) && url.host() != Some(""));
+    let url = url.ok_or(
+        "the value is not a valid http:// or https:// URL\n\
+        hint: use a URL such as http://localhost:3000/hooks",
+    )?;
+    // Without this check, an invalid port would be silently replaced by the scheme's default port.
+    let authority = url
+        .authority()
+        .map_or("", |authority| authority.as_str().trim_end_matches(':'));
+    if url.port().is_none() && !authority.ends_with(url.host().unwrap_or_default()) {
+        return Err("the URL's port must be a number up to 65535");
+    }
+    Ok(url)
+}
+
+/// Warns if an event's attempts can take longer than a receipt handle is valid. The message would then be redelivered,
+/// and its attempt count would restart from zero.
+pub(super) fn warn_of_endless_attempts(
+    written: &Written,
+    retry: &Retry,
+    at: &KeyPath,
+    loader: &mut Loader<'_>,
+) {
+    let waits = retry
+        .most
+        .saturating_mul(retry.attempts().saturating_sub(1));
+    let longest = written
+        .timeout
+        .saturating_mul(retry.attempts())
+        .saturating_add(waits);
+    if longest > MOST_HIDDEN && written.timeout <= MOST_HIDDEN {
+        let what = "an event's attempts may take more than 12 hours, after which the event is redelivered and its \
+            attempt count restarts\n\
+            hint: lower `timeout`, `retry.attempts` or `retry.most`";
+        loader.warn(at.then("timeout"), what);
+    }
+}

@@ -1,0 +1,122 @@
+//! Builds all destinations of a worker, each with the builder of its kind.
+
+use std::collections::BTreeMap;
+use std::hash::Hash as _;
+use std::mem::take;
+
+use hookgate_delivery::backoff::MAX_AGE;
+use hookgate_delivery::breaker;
+use hookgate_delivery::breaker::Breaker;
+use hookgate_delivery::destination::{Destination, Destinations};
+use hookgate_destinations::ConfiguredDestination;
+use hookgate_destinations::unavailable::Unavailable;
+use hookgate_engine::routing::Declaration;
+
+use super::file::{DeclaredDestination, File};
+use super::loader::{Fingerprint, Loader};
+use super::{database, destination, http, kafka, merge, refuse_unused, reshape};
+
+/// Builds the destinations. One that has an error is replaced by a placeholder at which events wait.
+pub(super) fn read(
+    file: &File,
+    loader: &mut Loader<'_>,
+) -> (
+    Destinations<ConfiguredDestination>,
+    BTreeMap<String, Declaration>,
+) {
+    let (mut destinations, mut declarations) = (Destinations::new(), BTreeMap::new());
+    for declared in file.all_destinations() {
+        let (written, earlier) = (declared.written, loader.first_error.take());
+        loader.fingerprint = Fingerprint::default();
+        let built = build(file, &declared, loader);
+        let reshaper = reshape::read(file, written, &declared.at, loader);
+        let (error, mut fingerprint) = (loader.first_error.clone(), take(&mut loader.fingerprint));
+        loader.first_error = earlier.or_else(|| error.clone());
+        let database = written
+            .database
+            .as_ref()
+            .map(|name| (file.databases.get(name), &file.horizon));
+        (written, database, file.retry.attempts, file.retry.max_age).hash(&mut fingerprint);
+        let placeholder = || Destination {
+            call: ConfiguredDestination::Unavailable(Box::new(Unavailable {
+                reason: error
+                    .clone()
+                    .unwrap_or_else(|| "its secrets were not read".into()),
+                is_owned: declared.tenant.is_some(),
+                max_age: file.retry.max_age.unwrap_or(MAX_AGE),
+                guards_sequence: written.first_sequence.is_some(),
+            })),
+            breaker: Breaker::with_growing_cooldown(breaker::Limits::default()),
+        };
+        destinations.insert(
+            declared.name.clone(),
+            built
+                .filter(|_| error.is_none())
+                .unwrap_or_else(placeholder),
+        );
+        let declaration = Declaration {
+            at: declared.at,
+            is_owned: declared.tenant.is_some(),
+            fingerprint: fingerprint.into_bytes(),
+            reshaper: reshaper.filter(|_| error.is_none()),
+            notify_after: written.notify_after,
+            error,
+        };
+        declarations.insert(declared.name, declaration);
+    }
+    refuse_unused(file, loader);
+    (destinations, declarations)
+}
+
+pub(super) fn build(
+    file: &File,
+    DeclaredDestination {
+        name,
+        at: table,
+        written,
+        ..
+    }: &DeclaredDestination<'_>,
+    loader: &mut Loader<'_>,
+) -> Option<Destination<ConfiguredDestination>> {
+    let at = |key: &str| table.then(key);
+    destination::warn_of_endless_attempts(written, &file.retry, table, loader);
+    if file.is_api_tenant
+        && let Some(url) = &written.url
+    {
+        // A tenant's URL must never be read as a reference to one of the operator's secrets.
+        loader.take(&at("url"), destination::parse_url(url))?;
+    }
+    if let Some(url) = written.queue.as_deref().map(str::trim) {
+        let what = "the worker receives from this queue, so its events would circulate\nhint: use another queue";
+        loader.refuse(at("queue"), file.consumes(url).then_some(what));
+        return Some(destination::queue(
+            (url, Some(name)),
+            written,
+            file.retry.attempts(),
+            at,
+            loader,
+        ));
+    }
+    if let Some(table) = &written.kafka {
+        destination::refuse_others(destination::KAFKA, written, at, loader);
+        return Some(Destination {
+            breaker: Breaker::new(
+                destination::limits(written, at, loader).within(file.retry.attempts()),
+            ),
+            call: ConfiguredDestination::Kafka(Box::new(kafka::read(
+                table,
+                written,
+                &at("kafka"),
+                loader,
+            )?)),
+        });
+    }
+    match (&written.merge, &written.database) {
+        (Some(merge), _) => merge::read(file, (written, merge), table, loader),
+        (None, Some(named)) => {
+            let database = database::named(file, named, at("database"), loader);
+            destination::postgres((name, written), database, file.retry.attempts(), at, loader)
+        }
+        (None, None) => http::read(written, &file.retry, at, loader),
+    }
+}

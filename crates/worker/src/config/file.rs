@@ -1,0 +1,596 @@
+//! The structure of `worker.toml`, and of the worker's sections in `hookgate.toml`.
+//!
+//! `docs/reference/configuration.md` is generated from the doc comments in this file.
+
+mod credentials;
+mod destination;
+mod history;
+mod kafka;
+mod patterns;
+mod payloads;
+mod rate;
+mod reshape;
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+pub(super) use credentials::{BasicAuth, OAuth2, pem_reference};
+pub use destination::Destination;
+pub(super) use destination::{Merge, StatusEntry};
+pub use history::History;
+use hookgate_config::document::Shape;
+use hookgate_config::problem::KeyPath;
+use hookgate_config::secret::SecretRef;
+use hookgate_config::units::{Size, Time};
+use hookgate_delivery::backoff::Backoff;
+use hookgate_delivery::processed;
+use hookgate_engine::limits::Limits;
+use hookgate_engine::routing::route::unmatched::Unmatched;
+use hookgate_postgres::DatabaseSettings;
+use hookgate_template::program::ProgramLoader;
+pub(super) use kafka::KafkaTable;
+pub use patterns::Patterns;
+pub use payloads::Payloads;
+pub(super) use reshape::{RefetchTable, TemplateTable, TransformOptions};
+use serde::de::{DeserializeOwned, Error as _};
+use serde::{Deserialize, Deserializer};
+
+use crate::assembly::PARKING;
+
+/// Deserializes a duration or size. Appends `unit` first if `is_bare` says that the string may omit its unit.
+fn quantity<'de, D: Deserializer<'de>, Q: DeserializeOwned>(
+    from: D,
+    is_bare: fn(&str) -> bool,
+    unit: char,
+) -> Result<Q, D::Error> {
+    let mut value = toml::Value::deserialize(from)?;
+    if let toml::Value::String(text) = &mut value
+        && is_bare(text)
+    {
+        text.push(unit);
+    }
+    Q::deserialize(value).map_err(|error| D::Error::custom(error.message()))
+}
+
+/// Deserializes a duration. `"0"` needs no unit.
+fn time<'de, D: Deserializer<'de>>(from: D) -> Result<Duration, D::Error> {
+    quantity(from, |text| text == "0", 's').map(|Time(time)| time)
+}
+
+fn optional_time<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Duration>, D::Error> {
+    time(from).map(Some)
+}
+
+/// Deserializes a size. A string of digits without a unit is a number of bytes.
+fn size<'de, D: Deserializer<'de>>(from: D) -> Result<Size, D::Error> {
+    quantity(from, |text| text.parse::<u64>().is_ok(), 'B')
+}
+
+/// The top level of the configuration file.
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct File {
+    pub queue: Queue,
+    pub parking: Parking,
+    pub admin: Admin,
+    pub retry: Retry,
+    pub destinations: BTreeMap<String, Destination>,
+    pub routes: Vec<Route>,
+    pub tenants: BTreeMap<String, Tenant>,
+    pub databases: BTreeMap<String, Database>,
+    pub horizon: Horizon,
+    pub history: Option<History>,
+    pub payloads: Option<Payloads>,
+    pub outbox: Option<Outbox>,
+    pub aws: Aws,
+    pub reload: Reload,
+    #[serde(skip)]
+    pub api: Option<ApiUse>,
+    /// The WebAssembly sandbox, which only the `hookgate` program has.
+    #[serde(skip)]
+    pub programs: Option<Arc<dyn ProgramLoader>>,
+    /// Whether this is a tenant of the management API, whose templates are untrusted.
+    #[serde(skip)]
+    pub is_api_tenant: bool,
+    /// The URLs of the SQS queues in `hookgate.toml`.
+    #[serde(skip)]
+    pub gateway_queues: Vec<String>,
+}
+
+impl File {
+    /// Returns the global destinations, and then those of the tenants.
+    pub fn all_destinations(&self) -> impl Iterator<Item = DeclaredDestination<'_>> {
+        let global = self.destinations.iter().map(|named| (None, named));
+        let owned = self.tenants.iter().flat_map(|(tenant, of)| {
+            of.destinations
+                .iter()
+                .map(|named| (Some(tenant.as_str()), named))
+        });
+        global
+            .chain(owned)
+            .map(|(tenant, (name, written))| DeclaredDestination {
+                name: tenant.map_or_else(|| name.clone(), |tenant| format!("{tenant}/{name}")),
+                at: table_of(tenant).then("destinations").then(name),
+                tenant,
+                written,
+            })
+    }
+
+    /// Returns whether the worker receives from this queue.
+    pub fn consumes(&self, url: &str) -> bool {
+        let separate = self.queue.separate.values().flat_map(|queue| &queue.url);
+        self.queue
+            .url
+            .iter()
+            .chain(separate)
+            .chain(&self.gateway_queues)
+            .any(|own| own.trim() == url)
+    }
+
+    pub fn destination_names(&self) -> Vec<String> {
+        self.all_destinations()
+            .map(|declared| declared.name)
+            .collect()
+    }
+
+    /// Returns whether there is any destination or route, or the management API can add one.
+    pub fn delivers(&self) -> bool {
+        self.has_routing() || self.api.as_ref().is_some_and(|api| api.has_destinations)
+    }
+
+    /// Returns whether the file itself has any destination or route.
+    pub fn has_routing(&self) -> bool {
+        let has_any = |of: &Tenant| !of.destinations.is_empty() || !of.routes.is_empty();
+        !self.destinations.is_empty()
+            || !self.routes.is_empty()
+            || self.tenants.values().any(has_any)
+    }
+
+    /// Returns the references to the secrets of all destinations and databases, with paths resolved against `directory`.
+    pub fn references(&self, directory: &Path) -> Vec<SecretRef> {
+        let of_destinations = self
+            .all_destinations()
+            .flat_map(|declared| declared.written.references());
+        let of_databases = self.databases.values().flat_map(Database::references);
+        of_destinations
+            .chain(of_databases)
+            .map(|secret| secret.below(directory))
+            .collect()
+    }
+}
+
+/// How the `[api]` section of `hookgate.toml` uses the worker's sections.
+pub struct ApiUse {
+    /// The name of the control store's database in `[databases]`.
+    pub database: Option<String>,
+    /// Whether the API's tenants may have destinations and routes.
+    pub has_destinations: bool,
+}
+
+/// Returns the path of a tenant's table, or the root if there is no tenant.
+pub(super) fn table_of(tenant: Option<&str>) -> KeyPath {
+    tenant.map_or_else(KeyPath::default, |tenant| {
+        KeyPath::new(&["tenants", tenant])
+    })
+}
+
+/// A global destination or a tenant's destination.
+pub(super) struct DeclaredDestination<'a> {
+    /// The name in commands, metrics and stores.
+    pub name: String,
+    pub at: KeyPath,
+    pub tenant: Option<&'a str>,
+    pub written: &'a Destination,
+}
+
+impl Shape for File {
+    fn is_table(keys: &[&str]) -> bool {
+        matches!(
+            keys,
+            ["queue" | "admin" | "outbox" | "aws" | "reload"]
+                | ["queue", "separate"]
+                | ["queue", "separate", _]
+        ) || is_worker_table(keys)
+    }
+}
+
+/// Returns whether the value at this key path must be a table, for the sections that both files have.
+pub fn is_worker_table(keys: &[&str]) -> bool {
+    match keys {
+        ["tenants", _, owned @ ..] if owned.first() == Some(&"destinations") => {
+            is_worker_table(owned)
+        }
+        [
+            "parking" | "retry" | "destinations" | "databases" | "horizon" | "history" | "payloads"
+            | "tenants",
+        ]
+        | ["destinations" | "databases" | "tenants", _]
+        | [
+            "destinations",
+            _,
+            "merge" | "headers" | "secret_headers" | "basic_auth" | "oauth2" | "template"
+            | "transform_options" | "refetch" | "kafka",
+        ]
+        | [
+            "destinations",
+            _,
+            "template" | "refetch",
+            "headers" | "secret_headers" | "secret_fields" | "basic_auth" | "oauth2",
+        ] => true,
+        _ => false,
+    }
+}
+
+/// The destinations and routes of one tenant.
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Tenant {
+    /// The tenant's destinations, with the keys of `[destinations.NAME]`. They receive only this tenant's events, and
+    /// are called `TENANT/NAME` in commands, metrics and stores. A name has at most 63 letters, digits, hyphens and
+    /// underscores. Default: none.
+    pub destinations: BTreeMap<String, Destination>,
+    /// The tenant's routes, with the keys of `[[routes]]` except `tenant`. They match only this tenant's events. A name
+    /// in `to` means the tenant's destination of that name, or else the global one. Default: none.
+    pub routes: Vec<Route>,
+    /// `"skip"` or `"park"`, for this tenant's events. Default: `worker.unmatched`.
+    pub unmatched: Option<Unmatched>,
+}
+
+/// The worker, which takes events from the queue and delivers them. Changes take effect at the next start, except for `unmatched`.
+#[derive(Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct WorkerTable {
+    /// The handling of an event whose source has a route, but whose type has none. `"skip"` records it as `filtered`, and
+    /// `"park"` parks its key. Routes for notifications or for another provider's types do not count, nor do global routes
+    /// for a tenant that has destinations. An event that was routed to a destination is never skipped. Before it skips, the
+    /// worker applies changes to a watched local file and to the tenant in the control store. It skips an API
+    /// tenant's event only if it has at least the settings with which the event was accepted. Default `"park"`.
+    pub unmatched: Unmatched,
+    /// The visibility timeout of received messages, from 3 seconds to 12 hours. While an event is in flight, the worker
+    /// renews the timeout each time a third of it has passed. After a crash, the events that were in flight wait
+    /// this long. Default `"1m"`.
+    #[serde(deserialize_with = "time")]
+    pub visibility: Duration,
+    /// The maximum number of events held in memory. Default 100.
+    pub max_in_flight: usize,
+    /// The maximum total size of the messages held in memory, which may be exceeded by one message. Each requested
+    /// message counts as 1 MiB until it arrives, so values below `"10MiB"` make receive batches smaller. Default
+    /// `"64MiB"`.
+    #[serde(deserialize_with = "size")]
+    pub max_bytes: Size,
+    /// The grace period for in-flight events after SIGTERM. Unfinished events are then released to the queue. Default
+    /// `"25s"`.
+    #[serde(deserialize_with = "time")]
+    pub drain: Duration,
+    /// With SQS: the URL of the dead-letter queue, whose messages the worker moves to the parking store. Default: they
+    /// stay in that queue. The dead letters of the embedded queue are always parked.
+    pub dead_letters: Option<String>,
+    /// With `--role worker`: the address of the admin listener, so that both roles can run on one machine. Default:
+    /// `admin.listen`.
+    pub admin_listen: Option<SocketAddr>,
+}
+
+impl Default for WorkerTable {
+    fn default() -> Self {
+        let queue = Queue::default();
+        Self {
+            unmatched: queue.unmatched,
+            visibility: queue.visibility,
+            max_in_flight: queue.max_in_flight,
+            max_bytes: queue.max_bytes,
+            drain: queue.drain,
+            dead_letters: None,
+            admin_listen: None,
+        }
+    }
+}
+
+/// [Reloading](../operations/one-machine.md#reloading) of `worker.toml`.
+#[derive(Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct Reload {
+    /// The interval at which the file and its secret files are checked for changes. `"0s"` disables polling. SIGHUP
+    /// reloads immediately. Default `"2s"`.
+    #[serde(deserialize_with = "time")]
+    pub watch: Duration,
+}
+
+impl Default for Reload {
+    fn default() -> Self {
+        Self {
+            watch: Duration::from_secs(2),
+        }
+    }
+}
+
+/// The queue from which the worker receives events.
+#[derive(Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct Queue {
+    /// The queue's URL. It must end with `.fifo`, because other queues do not preserve order. Required.
+    pub url: Option<String>,
+    /// The URL of the dead-letter queue. The worker moves its messages to the parking store. Default: dead letters stay
+    /// in their queue.
+    pub dead_letters: Option<String>,
+    /// The AWS region. Default: the region in the URL.
+    pub region: Option<String>,
+    /// The endpoint URL. Default: the scheme, host and port of `url` if the queue is not on AWS.
+    pub endpoint: Option<String>,
+    /// An access key id. Default: the default AWS credential chain is used.
+    pub access_key: Option<String>,
+    /// A secret reference to the secret access key. Required with `access_key`.
+    pub secret: Option<SecretRef>,
+    /// As `worker.visibility`. Default `"1m"`.
+    #[serde(deserialize_with = "time")]
+    pub visibility: Duration,
+    /// As `worker.max_in_flight`. Default 100.
+    pub max_in_flight: usize,
+    /// As `worker.max_bytes`. Default `"64MiB"`.
+    #[serde(deserialize_with = "size")]
+    pub max_bytes: Size,
+    /// As `worker.drain`. Default `"25s"`.
+    #[serde(deserialize_with = "time")]
+    pub drain: Duration,
+    /// As `worker.unmatched`. Default `"park"`.
+    pub unmatched: Unmatched,
+    /// Further queues, by name. Default: none.
+    pub separate: BTreeMap<String, SeparateQueue>,
+}
+
+/// A further queue, to which the gateway sends the events of [chosen tenants](../guides/limits.md#separate-sqs-queues).
+/// The other settings of `[queue]` apply to each queue separately.
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct SeparateQueue {
+    /// The queue's URL. Required.
+    pub url: Option<String>,
+    /// The URL of its dead-letter queue. Default: dead letters stay in their queue.
+    pub dead_letters: Option<String>,
+}
+
+impl Default for Queue {
+    fn default() -> Self {
+        let limits = Limits::default();
+        Self {
+            unmatched: Unmatched::default(),
+            separate: BTreeMap::new(),
+            url: None,
+            dead_letters: None,
+            region: None,
+            endpoint: None,
+            access_key: None,
+            secret: None,
+            visibility: limits.visibility,
+            max_in_flight: limits.max_in_flight,
+            max_bytes: Size(limits.max_bytes),
+            drain: limits.drain,
+        }
+    }
+}
+
+/// The [parking store](../guides/failures.md#parked-keys), which keeps the [backlogs](../guides/failures.md#the-backlog), events that failed
+/// permanently, and later events with the same ordering key, until an operator retries or drops them.
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Parking {
+    /// The directory of a file-based store, which only one worker can use. Default `"parking"`.
+    pub path: Option<PathBuf>,
+    /// The name of a DynamoDB table to use instead of a file. Any number of workers can share it. The table needs the
+    /// string keys `pk` and `sk`, and `expires_at` as its TTL attribute. The default AWS credential chain is used.
+    /// Default: none.
+    pub table: Option<String>,
+    /// The AWS region of the table. Default: the region from the environment.
+    pub region: Option<String>,
+    /// The DynamoDB endpoint URL. Default: the standard AWS endpoint.
+    pub endpoint: Option<String>,
+    /// The name of a database in `[databases]` to use instead of a file. Any number of workers can share it. Default:
+    /// none.
+    pub database: Option<String>,
+}
+
+impl Parking {
+    /// Returns the store's directory, resolved against `base`, or `None` if the store is not a file.
+    pub(super) fn directory(&self, base: &Path) -> Option<PathBuf> {
+        let is_file = self.table.is_none() && self.database.is_none();
+        is_file.then(|| base.join(self.path.as_deref().unwrap_or(Path::new(PARKING))))
+    }
+}
+
+/// The HTTP listener for health checks, metrics, and the `parked` and `destinations` commands.
+#[derive(Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct Admin {
+    /// The address and port. Default `"127.0.0.1:8090"`. Without `token`, anyone who can connect can run commands, so
+    /// do not expose it to the internet.
+    pub listen: SocketAddr,
+    /// The host names that clients use for this listener, without a port. If set, `/destinations` and commands
+    /// return 403 unless the `Host` header is one of these names, an IP address or `localhost`. Default: any name is
+    /// accepted.
+    pub hosts: Vec<String>,
+    /// A secret reference to a token of at least 16 characters, which requests must send as
+    /// `Authorization: Bearer TOKEN`. Requests without the token get 401, except for `/healthz` and `/readyz`. The
+    /// worker's commands read the token from this file. Default: no token is required.
+    pub token: Option<SecretRef>,
+}
+
+impl Default for Admin {
+    fn default() -> Self {
+        Self {
+            listen: SocketAddr::from(([127, 0, 0, 1], 8090)),
+            hosts: Vec::new(),
+            token: None,
+        }
+    }
+}
+
+/// Settings for requests to AWS: the queue, the parking table, secrets and warehouse stages.
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct Aws {
+    /// The [forward proxy](../guides/destinations.md#proxies): `"environment"`, an `http://` URL, or `"env:NAME"` or
+    /// `"file:PATH"` that holds the URL. Default: none.
+    pub proxy: Option<String>,
+    /// The interval at which the `"secretsmanager:NAME"` and `"ssm:NAME"` secrets of destinations are fetched again.
+    /// With `"0s"`, they are fetched again only at a reload. Default `"1m"`.
+    #[serde(deserialize_with = "optional_time")]
+    pub secret_refresh: Option<Duration>,
+}
+
+/// The [retry policy](../guides/failures.md#retries) for attempts that fail with a temporary error.
+#[derive(Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Retry {
+    /// The number of counted attempts after which an event's ordering key is parked. At an HTTP destination, failures
+    /// count only while other events succeed there, but if this key is set, timeouts and 5xx responses also count
+    /// during an outage. Default 8.
+    pub attempts: Option<u32>,
+    /// For HTTP destinations: the time after an event's first failed attempt at which its key is parked. Time during
+    /// which the destination is paused does not count. Default `"3days"`.
+    #[serde(deserialize_with = "optional_time")]
+    pub max_age: Option<Duration>,
+    /// The maximum delay before the second attempt. The maximum doubles with each further attempt, and the actual delay
+    /// is chosen at random between zero and the maximum. Default `"500ms"`.
+    #[serde(deserialize_with = "time")]
+    pub first: Duration,
+    /// The upper limit for the delay between attempts. A destination's `Retry-After` header takes precedence, up to 10
+    /// minutes. Default `"1m"`.
+    #[serde(deserialize_with = "time")]
+    pub most: Duration,
+}
+
+impl Default for Retry {
+    fn default() -> Self {
+        let Backoff { first, most, .. } = Backoff::default();
+        Self {
+            attempts: None,
+            max_age: None,
+            first,
+            most,
+        }
+    }
+}
+
+impl Retry {
+    pub(super) fn attempts(&self) -> u32 {
+        self.attempts.unwrap_or(Backoff::default().attempts)
+    }
+}
+
+/// Routes select the destinations of an event. An event is delivered to the destinations of all matching routes. In a
+/// pattern, `*` matches any text.
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Route {
+    /// A pattern for the tenant's name. Default `"*"`.
+    pub tenant: Option<String>,
+    /// A pattern for the source's name, or a list of patterns. Default `"*"`.
+    pub source: Option<Patterns>,
+    /// A pattern for the event type, such as `"github.push"` or `"stripe.*"`, or a list. Only a pattern that starts with
+    /// `hookgate.` matches [notifications](../guides/failures.md#notifications). Default `"*"`.
+    #[serde(rename = "type")]
+    pub kind: Option<Patterns>,
+    /// A [filter](../guides/filters.md) that must be true for an event, such as `"body.ref == 'refs/heads/main'"`. Default:
+    /// none.
+    pub when: Option<String>,
+    /// The names of the destinations. Use an empty list to acknowledge and drop matching events. Required.
+    pub to: Option<Vec<String>>,
+}
+
+/// A PostgreSQL database for destinations, the parking store or the outbox.
+#[derive(Hash, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Database {
+    /// The URL without a password, as `"postgres://USER@HOST:5432/DATABASE"`, or a secret reference to a complete
+    /// URL, such as `"env:NAME"`. Required.
+    pub url: Option<String>,
+    /// A secret reference to the password. Default: the password in the URL, or else `PGPASSWORD`.
+    pub password: Option<SecretRef>,
+    /// The schema that contains Hookgate's tables. Each queue needs a separate schema. Default `"hookgate"`.
+    pub schema: String,
+    /// The maximum size of each connection pool, up to 10000. Each destination, the parking store and a relay have
+    /// separate pools. Default 10.
+    pub max_connections: usize,
+    /// The age at which rows of `processed_events`, which prevent an event from being processed twice, are deleted. It
+    /// must be longer than the sum of the durations in `[horizon]`. Default `"90days"`.
+    #[serde(deserialize_with = "time")]
+    pub processed_ttl: Duration,
+}
+
+impl Database {
+    /// Returns the references to the URL and the password.
+    pub(super) fn references(&self) -> impl Iterator<Item = SecretRef> {
+        let url = self
+            .url
+            .as_deref()
+            .and_then(|url| SecretRef::parse(url.trim()));
+        url.into_iter().chain(self.password.clone())
+    }
+}
+
+impl Default for Database {
+    fn default() -> Self {
+        Self {
+            url: None,
+            password: None,
+            schema: DatabaseSettings::SCHEMA.into(),
+            max_connections: DatabaseSettings::MAX_CONNECTIONS,
+            processed_ttl: DatabaseSettings::PROCESSED_TTL,
+        }
+    }
+}
+
+/// How long a duplicate of an event can wait in each place before it reaches the worker. The sum of these durations is
+/// the lower limit for `processed_ttl`. They describe your setup and do not configure the queues or providers.
+#[derive(Hash, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Horizon {
+    /// The queue's retention period. Default `"14days"`, the maximum that SQS allows.
+    #[serde(deserialize_with = "time")]
+    pub queue_retention: Duration,
+    /// The dead-letter queue's retention period. Default `"14days"`.
+    #[serde(deserialize_with = "time")]
+    pub dead_letter_retention: Duration,
+    /// The longest time that you leave a key parked. Default `"30days"`.
+    #[serde(deserialize_with = "time")]
+    pub parking_age: Duration,
+    /// The longest time for which any of your providers retries a webhook. Default `"23days"`, the retry period of
+    /// Amazon SNS.
+    #[serde(deserialize_with = "time")]
+    pub retry_window: Duration,
+}
+
+impl Default for Horizon {
+    fn default() -> Self {
+        let horizon = processed::Horizon::default();
+        Self {
+            queue_retention: horizon.queue_retention,
+            dead_letter_retention: horizon.dead_letter_retention,
+            parking_age: horizon.parking_age,
+            retry_window: horizon.retry_window,
+        }
+    }
+}
+
+/// The outbox table that a relay publishes. A file with this section configures [a relay](../guides/postgres.md#the-outbox) instead
+/// of a worker, and cannot have `[queue]`, `[[routes]]` or `[parking]`.
+#[derive(Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct Outbox {
+    /// The name of the database in `[databases]` that contains the outbox. Required.
+    pub database: Option<String>,
+    /// The delay before polling again when there are no rows to send, up to 1 minute. Default `"200ms"`.
+    #[serde(deserialize_with = "time")]
+    pub poll: Duration,
+}
+
+impl Default for Outbox {
+    fn default() -> Self {
+        Self {
+            database: None,
+            poll: Duration::from_millis(200),
+        }
+    }
+}

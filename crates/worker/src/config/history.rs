@@ -1,0 +1,90 @@
+//! Converts `[history]` to settings, and checks its store.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use hookgate_config::problem::{KeyPath, Problem, Problems};
+use hookgate_history::{HistorySettings, HistoryStore, Location, Retention};
+
+use super::file::{File, History};
+use super::loader::{Loader, SecretSource};
+use super::{database, load_file};
+use crate::config::bounds;
+
+/// Below this size, the empty tables of the partitions would take much of the space.
+const MIN_SIZE: usize = 16 << 20;
+
+fn retention(written: &History) -> Retention {
+    Retention {
+        max_age: written.retention,
+        max_size: written.max_size.0 as u64,
+    }
+}
+
+/// Returns `None` if there is no such section, or if a secret of its database is unusable or skipped.
+pub(super) fn read(file: &File, loader: &mut Loader<'_>) -> Option<HistorySettings> {
+    let (written, at) = (file.history.as_ref()?, |key| {
+        KeyPath::new(&["history", key])
+    });
+    loader.refuse(at("retention"), bounds::not_zero(&written.retention));
+    loader.refuse(
+        at("max_size"),
+        (written.max_size.0 < MIN_SIZE).then_some("the value must be at least \"16MiB\""),
+    );
+    let is_empty = written
+        .path
+        .as_ref()
+        .is_some_and(|path| path.as_os_str().is_empty());
+    loader.refuse(at("path"), is_empty.then_some("the path must not be empty"));
+    let location = match &written.database {
+        None => Location::Directory(written.directory(loader.directory)?),
+        Some(name) => {
+            let both = "this key cannot be combined with `history.path`\nhint: set only one of the two keys";
+            loader.refuse(at("database"), written.path.as_ref().map(|_| both));
+            database::store(file, name, "history", &at("database"), loader)?
+        }
+    };
+    Some(HistorySettings {
+        location,
+        retention: retention(written),
+    })
+}
+
+/// Like [`read`], for a worker that runs by itself. An unusable secret is only a warning, so that it cannot stop deliveries.
+/// Call this after reading the other sections, for which the same secret would be an error.
+pub(super) fn read_or_unavailable(file: &File, loader: &mut Loader<'_>) -> Option<HistorySettings> {
+    let secrets = std::mem::replace(&mut loader.secrets, SecretSource::Skip);
+    read(file, loader);
+    loader.secrets = secrets;
+    loader
+        .with_warnings(|loader| read(file, loader))
+        .or(file.history.as_ref().map(unavailable))
+}
+
+/// Returns settings for a database whose secrets are unusable. Recording then fails as it does during an outage.
+pub(super) fn unavailable(written: &History) -> HistorySettings {
+    let connect =
+        || Box::pin(async { Err("the secrets of its database cannot be used".to_owned()) }) as _;
+    HistorySettings {
+        location: Location::Postgres {
+            schema: String::new(),
+            connect: Arc::new(connect),
+        },
+        retention: retention(written),
+    }
+}
+
+/// Reads only `[history]` and its database from a worker's file.
+pub(crate) fn load(path: &Path) -> Result<Option<HistorySettings>, Problems> {
+    Ok(load_file(path, |file, loader| Some(read(&file, loader)))?.settings)
+}
+
+/// Connects to the store. A problem is only a warning, because events are delivered without the history. This function
+/// blocks.
+pub fn check_history(settings: &HistorySettings) -> Option<Problem> {
+    let error = HistoryStore::check(&settings.location).err()?;
+    Some(Problem::warning(
+        KeyPath::new(&["history"]),
+        format!("the history cannot be recorded: {error}"),
+    ))
+}

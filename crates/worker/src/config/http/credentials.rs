@@ -1,0 +1,205 @@
+//! Reads a destination's `headers`, `secret_headers`, `basic_auth` and `oauth2`.
+
+use data_encoding::BASE64;
+use hookgate_config::problem::KeyPath;
+use hookgate_config::secret::{SecretRef, SecretValue};
+use hookgate_destinations::address::is_local;
+use hookgate_destinations::http::HttpOptions;
+use hookgate_destinations::http::oauth2::OAuth2Settings;
+use hookgate_destinations::http::transport::check_address;
+use hookgate_net::forward::headers::is_reserved;
+use http::header::AUTHORIZATION;
+use http::{HeaderName, HeaderValue, Uri};
+use zeroize::Zeroizing;
+
+use crate::config::destination::parse_url;
+use crate::config::file::{BasicAuth, Destination as Written, OAuth2};
+use crate::config::loader::Loader;
+
+const REQUIRED: &str = "this key is required";
+
+/// The maximum number of entries in `headers` and `secret_headers` together. Servers commonly accept 100 headers.
+const MAX_HEADERS: usize = 100;
+
+/// Adds the destination's headers and credentials to `options`.
+pub(super) fn read(
+    written: &Written,
+    options: &mut HttpOptions,
+    at: impl Fn(&str) -> KeyPath,
+    loader: &mut Loader<'_>,
+) {
+    if written.headers.len() + written.secret_headers.len() > MAX_HEADERS {
+        return loader.error(
+            at("headers"),
+            format!("a destination can have at most {MAX_HEADERS} headers"),
+        );
+    }
+    if let Some(basic) = &written.basic_auth {
+        let both = "this key cannot be combined with `oauth2`\nhint: remove one of them";
+        loader.refuse(at("basic_auth"), written.oauth2.is_some().then_some(both));
+        basic_auth(basic, options, &at("basic_auth"), loader);
+    }
+    if let Some(section) = &written.oauth2 {
+        options.oauth2 = oauth2(section, written, &at("oauth2"), loader);
+    }
+    for (name, value) in &written.headers {
+        let at = at("headers").then(name);
+        if name.eq_ignore_ascii_case("authorization") || SecretRef::parse(value).is_some() {
+            let what = "this value is sent exactly as it is written\n\
+                hint: for a credential, use `secret_headers` with a reference such as \"env:NAME\"";
+            loader.warn(at.clone(), what);
+        }
+        if name.eq_ignore_ascii_case("authorization") {
+            options.redactor.add(value.as_bytes());
+        }
+        let added = add_header(options, written, (name, value.as_bytes()), false);
+        loader.take(&at, added);
+    }
+    for (name, place) in written
+        .template
+        .iter()
+        .flat_map(|template| &template.secret_fields)
+    {
+        let value = secret(
+            &at("template").then("secret_fields").then(name),
+            Some(place),
+            loader,
+        );
+        let value = value.as_ref().map_or(&b"***"[..], SecretValue::expose);
+        options.redactor.add(value);
+        let quoted = |text: &str| Zeroizing::new(serde_json::to_string(text).unwrap_or_default());
+        options.secret_fields.extend([
+            ",",
+            &quoted(name),
+            ":",
+            &quoted(&String::from_utf8_lossy(value)),
+        ]);
+    }
+    for (name, place) in &written.secret_headers {
+        let at = at("secret_headers").then(name);
+        if let Some(value) = secret(&at, Some(place), loader) {
+            options.redactor.add(value.expose());
+            let added = add_header(options, written, (name, value.expose()), true);
+            loader.take(&at, added);
+        }
+    }
+}
+
+fn add_header(
+    options: &mut HttpOptions,
+    written: &Written,
+    (name, value): (&str, &[u8]),
+    is_secret: bool,
+) -> Result<(), &'static str> {
+    let name = HeaderName::try_from(name)
+        .map_err(|_| "this is not a valid header name\nhint: use letters, digits and hyphens")?;
+    if is_reserved(&name) {
+        return Err("only Hookgate can set this header\nhint: choose another name");
+    }
+    if name == AUTHORIZATION && (written.basic_auth.is_some() || written.oauth2.is_some()) {
+        return Err("`basic_auth` and `oauth2` set this header\nhint: remove one of the settings");
+    }
+    let mut value = HeaderValue::from_bytes(value.trim_ascii()).map_err(|_| CONTROL_CHARACTER)?;
+    value.set_sensitive(is_secret);
+    match options.headers.insert(name, value) {
+        Some(_) => Err("this header is set twice\nhint: header names are not case-sensitive"),
+        None => Ok(()),
+    }
+}
+
+const CONTROL_CHARACTER: &str = "the value contains a line break or another control character\n\
+    hint: save the value on one line, encoded as UTF-8";
+
+/// Reads a required secret that is sent as text.
+fn secret(at: &KeyPath, place: Option<&SecretRef>, loader: &mut Loader<'_>) -> Option<SecretValue> {
+    let place = loader.take(at, place.ok_or(REQUIRED))?;
+    let value = loader.secret(at, place)?;
+    let checked = match value.expose() {
+        [] => Err("the secret is empty"),
+        bytes if bytes.iter().any(u8::is_ascii_control) => Err(CONTROL_CHARACTER),
+        _ => Ok(value),
+    };
+    loader.take(at, checked)
+}
+
+fn basic_auth(basic: &BasicAuth, options: &mut HttpOptions, at: &KeyPath, loader: &mut Loader<'_>) {
+    let user = match basic.user.as_deref() {
+        Some(user) if user.contains(':') => Err("a user name must not contain a colon"),
+        Some(user) if user.contains(char::is_control) => Err(CONTROL_CHARACTER),
+        user => user.ok_or(REQUIRED),
+    };
+    let user = loader.take(&at.then("user"), user);
+    let password = secret(&at.then("password"), basic.password.as_ref(), loader);
+    let Some((user, password)) = user.zip(password) else {
+        return;
+    };
+    let pair = Zeroizing::new([user.as_bytes(), b":", password.expose()].concat());
+    let header = Zeroizing::new(format!("Basic {}", BASE64.encode(&pair)));
+    if let Some(mut value) = loader.take(at, HeaderValue::from_str(&header)) {
+        value.set_sensitive(true);
+        options.redactor.add_basic_auth(&value);
+        options.headers.insert(AUTHORIZATION, value);
+    }
+}
+
+fn oauth2(
+    section: &OAuth2,
+    written: &Written,
+    at: &KeyPath,
+    loader: &mut Loader<'_>,
+) -> Option<OAuth2Settings> {
+    let client_id = loader.take(
+        &at.then("client_id"),
+        section.client_id.clone().ok_or(REQUIRED),
+    );
+    let client_secret = secret(
+        &at.then("client_secret"),
+        section.client_secret.as_ref(),
+        loader,
+    );
+    for name in ["grant_type", "scope", "client_id", "client_secret"] {
+        let own = "only Hookgate can set this parameter\nhint: use the other keys of `oauth2`";
+        loader.refuse(
+            at.then("parameters").then(name),
+            section.parameters.contains_key(name).then_some(own),
+        );
+    }
+    let at = at.then("token_url");
+    let token_url = section
+        .token_url
+        .as_deref()
+        .ok_or(REQUIRED)
+        .and_then(parse_url);
+    let token_url = loader.take(&at, token_url)?;
+    loader.take(&at, check_address(&token_url, written.allow_private))?;
+    let local =
+        "the URL refers to the local host\nhint: if this is intended, set `allow_private = true`";
+    loader.refuse(
+        at.clone(),
+        (is_local(&token_url) && !written.allow_private).then_some(local),
+    );
+    warn_of_plain_http(&token_url, written, at, loader);
+    Some(OAuth2Settings {
+        token_url,
+        client_id: client_id?,
+        client_secret: client_secret?.expose().to_vec().into(),
+        scopes: section.scopes.clone(),
+        parameters: section.parameters.clone(),
+        authentication: section.credentials.unwrap_or_default(),
+    })
+}
+
+/// Warns if credentials would cross the internet without TLS.
+pub(super) fn warn_of_plain_http(
+    url: &Uri,
+    written: &Written,
+    at: KeyPath,
+    loader: &mut Loader<'_>,
+) {
+    if url.scheme_str() == Some("http") && !written.allow_private && !is_local(url) {
+        loader.warn(
+            at,
+            "credentials are sent to this URL without encryption\nhint: use an https:// URL",
+        );
+    }
+}

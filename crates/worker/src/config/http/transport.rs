@@ -1,0 +1,97 @@
+//! Reads a destination's `certificate_authorities`, `client_certificate`, `client_key` and `proxy`.
+
+use std::sync::Arc;
+
+use hookgate_config::problem::KeyPath;
+use hookgate_config::secret::SecretValue;
+use hookgate_destinations::http::transport::Transport;
+use hookgate_net::tls::verifier::{CertificateVerifier, NameCheck};
+use hookgate_net::tls::{self, pem};
+use rustls::RootCertStore;
+use rustls::pki_types::CertificateDer;
+use rustls::sign::CertifiedKey;
+
+use crate::config::file::{Destination as Written, pem_reference};
+use crate::config::loader::Loader;
+
+const NO_CERTIFICATE: &str = "no valid certificate was found\n\
+    hint: use PEM format (-----BEGIN CERTIFICATE-----), saved as ASCII or UTF-8";
+
+/// Reads the settings. A setting that has an error is left out, and the error is recorded.
+pub(in crate::config) fn read(
+    written: &Written,
+    at: impl Fn(&str) -> KeyPath,
+    loader: &mut Loader<'_>,
+) -> Transport {
+    let proxy = written.proxy.as_deref();
+    let mut transport = Transport {
+        client_certificate: client_certificate(written, &at, loader).map(Arc::new),
+        proxy: proxy.and_then(|text| loader.proxy(&at("proxy"), text)),
+        ..Transport::default()
+    };
+    let at = at("certificate_authorities");
+    if let Some(location) = &written.certificate_authorities
+        && let Some(trusted) = certificates(&at, location, loader)
+    {
+        let verifier = CertificateVerifier::new(
+            trusted.clone(),
+            RootCertStore::empty(),
+            NameCheck::AlternativeName,
+        );
+        loader.take(&at, verifier.map_err(|_| NO_CERTIFICATE));
+        transport.trusted = Some(trusted);
+    }
+    transport
+}
+
+fn client_certificate(
+    written: &Written,
+    at: impl Fn(&str) -> KeyPath,
+    loader: &mut Loader<'_>,
+) -> Option<CertifiedKey> {
+    let Some(certificate) = &written.client_certificate else {
+        let missing = written
+            .client_key
+            .as_ref()
+            .map(|_| "this key is required when `client_key` is set");
+        loader.refuse(at("client_certificate"), missing);
+        return None;
+    };
+    let chain = certificates(&at("client_certificate"), certificate, loader)?;
+    let at = at("client_key");
+    let key = pem_text(
+        &at,
+        written.client_key.as_ref().unwrap_or(certificate),
+        loader,
+    )?;
+    // The parser's errors may quote a line of the key.
+    let no_key = "no private key was found\n\
+        hint: set this key to a PEM file (-----BEGIN PRIVATE KEY-----) that has no passphrase";
+    let key = loader.take(&at, pem::private_key(key.expose()).map_err(|_| no_key))?;
+    let pair = CertifiedKey::from_der(chain, key, &tls::provider());
+    let mismatch = |error| format!("the key cannot be used with `client_certificate`: {error}");
+    loader.take(&at, pair.map_err(mismatch))
+}
+
+fn certificates(
+    at: &KeyPath,
+    location: &str,
+    loader: &mut Loader<'_>,
+) -> Option<Vec<CertificateDer<'static>>> {
+    let text = pem_text(at, location, loader)?;
+    loader.take(
+        at,
+        pem::certificates(text.expose()).map_err(|_| NO_CERTIFICATE),
+    )
+}
+
+/// Reads a path or a secret reference.
+fn pem_text(at: &KeyPath, location: &str, loader: &mut Loader<'_>) -> Option<SecretValue> {
+    // The error for a missing file would quote its path, which here is a key.
+    if location.contains("-----") || location.contains('\n') {
+        let what = "the value is PEM text\nhint: give the path of a file, or a reference such as \"env:NAME\"";
+        loader.error(at.clone(), what);
+        return None;
+    }
+    loader.read(at, &pem_reference(location))
+}

@@ -1,0 +1,117 @@
+//! Builds a Kafka destination from its `kafka` table.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use hookgate_config::problem::KeyPath;
+use hookgate_delivery::destination::pace::Pace;
+use hookgate_destinations::kafka::Kafka;
+use hookgate_kafka::{BrokerAddress, Credentials, Mechanism, ProducerSettings};
+use rustls::ClientConfig;
+
+use super::file::{Destination as Written, KafkaTable};
+use super::http::transport;
+use super::loader::Loader;
+
+const REQUIRED: &str = "this key is required";
+const METADATA_MAX_AGE: Duration = Duration::from_secs(60);
+
+/// Validates the table at `at`, and builds the destination without connecting. If secrets are skipped, the destination
+/// lacks them and must not be run.
+pub(super) fn read(
+    table: &KafkaTable,
+    written: &Written,
+    at: &KeyPath,
+    loader: &mut Loader<'_>,
+) -> Option<Kafka> {
+    let brokers: Result<Vec<BrokerAddress>, &str> = match table.brokers.is_empty() {
+        true => Err(REQUIRED),
+        false => table.brokers.iter().map(|text| text.parse()).collect(),
+    };
+    let brokers = loader.take(&at.then("brokers"), brokers);
+    let topic = loader.take(&at.then("topic"), topic(table.topic.as_deref()));
+    let (tls, sasl) = (tls(table, at, loader), sasl(table, at, loader));
+    let settings = ProducerSettings {
+        brokers: brokers?,
+        topic: topic?,
+        tls,
+        sasl,
+        timeout: written.timeout,
+        connect_timeout: written.connect_timeout,
+        metadata_max_age: METADATA_MAX_AGE,
+    };
+    Some(Kafka::new(
+        settings,
+        Pace::new(written.max_concurrent, 0).with_interval(written.interval()),
+    ))
+}
+
+fn topic(name: Option<&str>) -> Result<String, &'static str> {
+    let name = name.ok_or(REQUIRED)?;
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
+    if matches!(name, "" | "." | "..") || name.len() > 249 || !name.bytes().all(is_allowed) {
+        return Err(
+            "this is not a valid topic name\nhint: use 1 to 249 letters, digits, dots, underscores and hyphens",
+        );
+    }
+    Ok(name.to_owned())
+}
+
+fn tls(table: &KafkaTable, at: &KeyPath, loader: &mut Loader<'_>) -> Option<Arc<ClientConfig>> {
+    if table.tls == Some(false) {
+        for (key, value) in [
+            ("certificate_authorities", &table.certificate_authorities),
+            ("client_certificate", &table.client_certificate),
+            ("client_key", &table.client_key),
+        ] {
+            let unused = "this key cannot be combined with `tls = false`\nhint: remove one of them";
+            loader.refuse(at.then(key), value.is_some().then_some(unused));
+        }
+        return None;
+    }
+    let certificates = Written {
+        certificate_authorities: table.certificate_authorities.clone(),
+        client_certificate: table.client_certificate.clone(),
+        client_key: table.client_key.clone(),
+        ..Written::default()
+    };
+    Some(Arc::new(
+        transport::read(&certificates, |key| at.then(key), loader).tls_config(),
+    ))
+}
+
+fn sasl(table: &KafkaTable, at: &KeyPath, loader: &mut Loader<'_>) -> Option<Credentials> {
+    let mechanism = match table.sasl_mechanism.as_deref() {
+        None if table.user.is_none() && table.password.is_none() => return None,
+        None => Err("this key is required when `user` or `password` is set"),
+        Some(name) => Mechanism::from_name(name).ok_or("this mechanism is not supported"),
+    };
+    let hint = "use \"plain\", \"scram-sha-256\" or \"scram-sha-512\"";
+    let mechanism = mechanism.map_err(|what| format!("{what}\nhint: {hint}"));
+    let mechanism = loader.take(&at.then("sasl_mechanism"), mechanism);
+    if mechanism == Some(Mechanism::Plain) && table.tls == Some(false) {
+        loader.warn(
+            at.then("tls"),
+            "the password is sent without encryption\nhint: use a port with TLS",
+        );
+    }
+    let user = table.user.as_deref().ok_or(REQUIRED);
+    let user = user.and_then(|user| check_text(user.as_bytes()).map(|()| user));
+    let user = loader.take(&at.then("user"), user);
+    let at = at.then("password");
+    let reference = loader.take(&at, table.password.as_ref().ok_or(REQUIRED))?;
+    let password = loader.secret(&at, reference)?;
+    loader.take(&at, check_text(password.expose()))?;
+    Some(Credentials {
+        mechanism: mechanism?,
+        user: user?.to_owned(),
+        password: password.expose().to_vec().into(),
+    })
+}
+
+fn check_text(text: &[u8]) -> Result<(), &'static str> {
+    match text.is_empty() || text.iter().any(u8::is_ascii_control) {
+        true => Err("the value is empty or contains a control character"),
+        false => Ok(()),
+    }
+}

@@ -1,0 +1,158 @@
+//! Builds a warehouse destination from a `[destinations.NAME.merge]` section.
+
+use std::path::Path;
+
+use hookgate_config::problem::KeyPath;
+use hookgate_delivery::breaker::Breaker;
+use hookgate_delivery::destination::Destination;
+use hookgate_destinations::ConfiguredDestination;
+use hookgate_destinations::merge::{
+    Dialect, DuckDb, Location, Merge, MergeSettings, MergeTarget, Stage, StageSettings, Statements,
+    table_name,
+};
+use hookgate_postgres::Database;
+
+use super::file::{Destination as Written, File, Merge as Table};
+use super::loader::Loader;
+use super::{access_key, database, destination};
+
+pub(super) fn read(
+    file: &File,
+    (written, merge): (&Written, &Table),
+    destination: &KeyPath,
+    loader: &mut Loader<'_>,
+) -> Option<Destination<ConfiguredDestination>> {
+    let at = &destination.then("merge");
+    let limits = destination::limits(written, |key| destination.then(key), loader);
+    destination::refuse_others(
+        destination::MERGE,
+        written,
+        |key| destination.then(key),
+        loader,
+    );
+    refuse_misplaced(merge, at, loader);
+    let is_within = (1..=100_000).contains(&merge.max_events);
+    loader.refuse(
+        at.then("max_events"),
+        (!is_within).then_some("the value must be between 1 and 100000"),
+    );
+    let long = "the value must not exceed 1 minute, because each waiting event blocks its key";
+    loader.refuse(
+        at.then("linger"),
+        (merge.linger.as_millis() > 60_000).then_some(long),
+    );
+    let table = loader.take(&at.then("table"), table_name(&merge.table))?;
+    let (target, statements) = match (&written.database, &merge.duckdb, &merge.stage) {
+        (Some(name), None, None) => {
+            let settings = database::named(file, name, destination.then("database"), loader)?;
+            (
+                MergeTarget::Postgres(Database::new(settings)),
+                Statements::new(Dialect::Postgres, table),
+            )
+        }
+        (None, Some(path), None) => {
+            let file = loader.take(
+                &at.then("duckdb"),
+                std::path::absolute(loader.directory.join(path)),
+            )?;
+            let program = merge.program.as_deref().unwrap_or(Path::new("duckdb"));
+            let program = match program.components().count() {
+                1 => program.to_owned(),
+                _ => loader.directory.join(program),
+            };
+            (
+                MergeTarget::DuckDb(DuckDb { program, file }),
+                Statements::new(Dialect::DuckDb, table),
+            )
+        }
+        (None, None, Some(url)) => stage(url, merge, table, at, loader)?,
+        _ => {
+            let what = "exactly one merge target is required\n\
+                hint: set one of the destination's `database`, `merge.duckdb` or `merge.stage`";
+            loader.error(at.clone(), what);
+            return None;
+        }
+    };
+    let call = Merge::new(MergeSettings {
+        target,
+        statements,
+        max_events: merge.max_events,
+        linger: merge.linger,
+        timeout: written.timeout,
+        interval: written.interval(),
+    });
+    Some(Destination {
+        call: ConfiguredDestination::Merge(Box::new(call)),
+        breaker: Breaker::new(limits.within(file.retry.attempts())),
+    })
+}
+
+fn refuse_misplaced(merge: &Table, at: &KeyPath, loader: &mut Loader<'_>) {
+    let (duckdb, stage) = (
+        ("duckdb", merge.duckdb.is_some()),
+        ("stage", merge.stage.is_some()),
+    );
+    for (key, is_given, (needed, is_there)) in [
+        ("program", merge.program.is_some(), duckdb),
+        ("warehouse", merge.warehouse.is_some(), stage),
+        ("region", merge.region.is_some(), stage),
+        ("endpoint", merge.endpoint.is_some(), stage),
+        ("access_key", merge.access_key.is_some(), stage),
+        ("secret", merge.secret.is_some(), stage),
+    ] {
+        if is_given && !is_there {
+            loader.error(
+                at.then(key),
+                format!("this key requires `merge.{needed}`\nhint: remove this key"),
+            );
+        }
+    }
+}
+
+fn stage(
+    url: &str,
+    merge: &Table,
+    table: &str,
+    at: &KeyPath,
+    loader: &mut Loader<'_>,
+) -> Option<(MergeTarget, Statements)> {
+    let key = access_key(
+        at,
+        merge.access_key.as_deref(),
+        merge.secret.as_ref(),
+        loader,
+    );
+    let endpoint = merge.endpoint.as_deref();
+    let endpoint =
+        endpoint.and_then(|url| loader.take(&at.then("endpoint"), destination::parse_url(url)));
+    let location = loader.take(&at.then("stage"), Location::read(url))?;
+    // The credentials in the environment are for AWS and must not be sent to Google.
+    let keyless = "this key is required for gs://\n\
+        hint: create a Cloud Storage HMAC key, and set `access_key` and `secret`";
+    loader.refuse(
+        at.then("access_key"),
+        (location.is_google && merge.access_key.is_none()).then_some(keyless),
+    );
+    let warehouse = merge.warehouse.as_deref().unwrap_or_default();
+    let dialect = match &*warehouse.trim().to_ascii_lowercase() {
+        "snowflake" => Ok(Dialect::Snowflake(&location)),
+        "bigquery" if !location.is_google => Err(
+            "BigQuery requires a stage in Cloud Storage\nhint: set `stage` to a URL that starts with gs://",
+        ),
+        "bigquery" if !table.contains('.') => {
+            Err("BigQuery needs the table's dataset\nhint: set `table` to DATASET.NAME")
+        }
+        "bigquery" => Ok(Dialect::BigQuery(&location)),
+        _ => Err("the value must be \"snowflake\" or \"bigquery\"\n\
+             hint: choose the warehouse that loads the staged files"),
+    };
+    let statements = Statements::new(loader.take(&at.then("warehouse"), dialect)?, table);
+    let stage = Stage::new(StageSettings {
+        location,
+        region: merge.region.clone(),
+        endpoint: endpoint.map(|url| url.to_string()),
+        key,
+        proxy: loader.aws.proxy.clone(),
+    });
+    Some((MergeTarget::Stage(Box::new(stage)), statements))
+}

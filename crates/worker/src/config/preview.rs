@@ -1,0 +1,158 @@
+//! Builds the routes and destinations of one tenant for a preview, without reading a secret.
+
+use hookgate_destinations::ConfiguredDestination;
+
+use super::file::{DeclaredDestination, File, Tenant};
+use super::loader::SecretSource;
+use super::sections::WorkerSections;
+use super::{destinations, reshape, routes};
+use crate::preview::{Audience, PreviewedDestination, PreviewedRoute, Previewer};
+
+impl WorkerSections {
+    /// Prepares previews of a tenant's events. `api_tenant` is set if the management API defines it. This method blocks.
+    pub fn previewer(
+        &self,
+        tenant: &str,
+        api_tenant: Option<Tenant>,
+        audience: Audience,
+    ) -> Previewer {
+        let of_api = api_tenant.map(|settings| self.tenant_file(tenant, settings));
+        let (own, loader) = (
+            of_api.as_ref().unwrap_or(&self.file),
+            &mut self.loader(SecretSource::Preview),
+        );
+        let mut lists = vec![(false, routes::global(&self.file, loader), &self.file.routes)];
+        if let Some(of) = own.tenants.get(tenant) {
+            lists.push((
+                true,
+                routes::of_tenant(own, Some(&self.file), tenant, loader),
+                &of.routes,
+            ));
+        }
+        let all: Vec<_> = lists
+            .iter()
+            .flat_map(|(_, routes, _)| routes)
+            .cloned()
+            .collect();
+        let mut previewer = Previewer {
+            index: routes::index(own, &all),
+            ..Previewer::default()
+        };
+        lists.retain(|(is_owned, ..)| *is_owned || audience != Audience::Tenant);
+        for (is_owned, routes, written) in lists {
+            for (index, ((_, (route, filter)), written)) in
+                routes.into_iter().zip(written).enumerate()
+            {
+                previewer.routes.push(PreviewedRoute {
+                    is_owned,
+                    index,
+                    route,
+                    filter: filter.zip(written.when.clone()),
+                });
+            }
+        }
+        for file in of_api.iter().chain([&self.file]) {
+            for declared in file.all_destinations() {
+                if declared
+                    .tenant
+                    .map_or(audience != Audience::Tenant, |owner| owner == tenant)
+                {
+                    let previewed = self.previewed(file, &declared, audience);
+                    previewer.destinations.insert(declared.name, previewed);
+                }
+            }
+        }
+        previewer
+    }
+
+    fn previewed(
+        &self,
+        file: &File,
+        declared: &DeclaredDestination<'_>,
+        audience: Audience,
+    ) -> PreviewedDestination {
+        let (written, loader) = (declared.written, &mut self.loader(SecretSource::Preview));
+        let hides_settings = audience != Audience::Operator && !file.is_api_tenant;
+        let fixed = written
+            .template
+            .iter()
+            .flat_map(|template| template.headers.keys())
+            .chain(written.headers.keys())
+            .filter(|_| hides_settings);
+        let mut hidden_headers: Vec<_> = fixed
+            .chain(written.secret_headers.keys())
+            .map(|name| name.to_ascii_lowercase())
+            .collect();
+        if written.basic_auth.is_some() || written.oauth2.is_some() {
+            hidden_headers.push("authorization".into());
+        }
+        if !written.secrets.is_empty() {
+            hidden_headers
+                .extend(["webhook-id", "webhook-timestamp", "webhook-signature"].map(Into::into));
+        }
+        let mut previewed = PreviewedDestination {
+            http: match destinations::build(file, declared, loader).map(|built| built.call) {
+                Some(ConfiguredDestination::Http(http)) => Some(http),
+                _ => None,
+            },
+            reshaper: reshape::read(file, written, &declared.at, loader).unwrap_or_default(),
+            hidden_headers,
+            hides_path: hides_settings,
+            hides_refetch: hides_settings || audience == Audience::Tenant,
+            error: loader.first_error.take(),
+        };
+        // The error may name the operator's files.
+        if let Some(error) = previewed
+            .error
+            .as_mut()
+            .filter(|_| audience == Audience::Tenant)
+        {
+            hookgate_destinations::unavailable::UNUSABLE.clone_into(error);
+        }
+        previewed
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use hookgate_delivery::testing::sample;
+
+    use super::*;
+
+    const CONFIG: &str = "
+        [tenants.acme]
+        routes = [{ to = ['app'] }]
+        [tenants.acme.destinations.app]
+        url = 'https://app.invalid/in-path'
+        headers.x-fixed = 'in-header'
+        template.headers.x-made = 'in-template'
+        refetch.url = 'https://api.invalid/{{ event.id }}?key=in-refetch'
+    ";
+
+    #[tokio::test]
+    async fn only_the_operator_sees_the_paths_and_header_values_of_the_file() {
+        let sections = WorkerSections {
+            file: toml::from_str(CONFIG).unwrap(),
+            directory: ".".into(),
+            aws_proxy: None,
+        };
+        let message = sample("a", "e1", 1).whole();
+        for audience in [Audience::Operator, Audience::Api, Audience::Tenant] {
+            let previewer = sections.previewer("acme", None, audience);
+            let preview = Box::pin(previewer.run(&message, Some(b"{}".as_slice())))
+                .await
+                .unwrap();
+            let shown = &preview.destinations[0];
+            assert_eq!(shown.error, None);
+            let request = &shown.requests[0];
+            let text = format!("{:?} {} {:?}", shown.refetch, request.url, request.headers);
+            for value in ["in-path", "in-header", "in-template", "in-refetch"] {
+                assert_eq!(
+                    text.contains(value),
+                    audience == Audience::Operator,
+                    "{audience:?}: {text}"
+                );
+            }
+        }
+    }
+}

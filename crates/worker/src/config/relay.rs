@@ -1,0 +1,97 @@
+//! Builds a relay from a configuration file that has an `[outbox]` section.
+
+use hookgate_config::problem::KeyPath;
+use hookgate_delivery::destination::Destinations;
+use hookgate_engine::telemetry::Telemetry;
+use tokio_util::sync::CancellationToken;
+
+use super::file::{File, Outbox};
+use super::loader::Loader;
+use super::{backoff, database, destination, refuse_unused};
+use crate::relay::{self, DestinationLimits, Relay};
+
+/// The maximum number of outbox rows held in memory per destination. Each row can be up to 1 MiB.
+const MAX_AT_ONCE: usize = 1_000;
+
+pub(super) fn read(file: &File, outbox: &Outbox, loader: &mut Loader<'_>) -> Option<Relay> {
+    let at = |key| KeyPath::new(&["outbox", key]);
+    let parking = &file.parking;
+    for (table, is_given) in [
+        ("queue", file.queue.url.is_some()),
+        ("routes", !file.routes.is_empty()),
+        ("tenants", !file.tenants.is_empty()),
+        (
+            "parking",
+            parking.path.is_some() || parking.table.is_some() || parking.database.is_some(),
+        ),
+    ] {
+        let what = "this section is only for workers, but a file with [outbox] configures a relay\n\
+             hint: use separate files for the worker and the relay";
+        loader.refuse(KeyPath::new(&[table]), is_given.then_some(what));
+    }
+    let none = "no destinations are configured\n\
+        hint: add [destinations.NAME] for each value in the outbox's `destination` column";
+    loader.refuse(
+        KeyPath::new(&["destinations"]),
+        file.destinations.is_empty().then_some(none),
+    );
+    let is_within = (1..=60_000).contains(&outbox.poll.as_millis());
+    loader.refuse(
+        at("poll"),
+        (!is_within).then_some("the value must be between 1 ms and 1 minute"),
+    );
+
+    super::reshape::refuse_all(
+        file,
+        "this key is only for workers, but a file with [outbox] configures a relay",
+        loader,
+    );
+    let (mut destinations, mut lanes) = (Destinations::new(), Vec::new());
+    for (name, written) in &file.destinations {
+        let at = |key: &str| KeyPath::new(&["destinations", name, key]);
+        let many = "the value must not exceed 1000\nhint: lower the value and run more relays";
+        loader.refuse(
+            at("max_concurrent"),
+            (written.max_concurrent > MAX_AT_ONCE).then_some(many),
+        );
+        let made = match (&written.database, &written.queue) {
+            (Some(_), _) => {
+                let what = "a relay sends only to HTTP and SQS\nhint: set `url` or `queue` instead";
+                loader.error(at("database"), what);
+                None
+            }
+            (None, Some(url)) => Some(destination::queue(
+                (url, None),
+                written,
+                file.retry.attempts(),
+                at,
+                loader,
+            )),
+            (None, None) => super::http::read(written, &file.retry, at, loader),
+        };
+        destinations.extend(made.map(|made| (name.clone(), made)));
+        lanes.push(DestinationLimits {
+            name: name.as_str().into(),
+            at_once: written.max_concurrent,
+            timeout: written.timeout,
+        });
+    }
+    let access = super::admin::access(&file.admin, loader);
+    let backoff = backoff(&file.retry, loader);
+    let missing = "this key is required\n\
+        hint: set it to the name of the database in [databases] that contains the outbox";
+    let named = loader.take(&at("database"), outbox.database.as_ref().ok_or(missing))?;
+    refuse_unused(file, loader);
+    Some(Relay {
+        outbox: relay::Outbox::new(database::named(file, named, at("database"), loader)?),
+        poll: outbox.poll,
+        backoff,
+        admin: file.admin.listen,
+        access,
+        destinations,
+        lanes,
+        failing: relay::FailingRows::default(),
+        telemetry: Telemetry::default(),
+        stop: CancellationToken::new(),
+    })
+}

@@ -1,0 +1,327 @@
+//! Compiles filters, and a destination's `refetch`, `transform` and `template`.
+
+use std::hash::{Hash as _, Hasher as _};
+use std::sync::Arc;
+
+use hookgate_config::problem::KeyPath;
+use hookgate_delivery::destination::Destination;
+use hookgate_delivery::outcome::ReshapeStep;
+use hookgate_engine::reshape::Reshaper;
+use hookgate_engine::reshape::refetch::Refetch;
+use hookgate_engine::reshape::script::Script;
+use hookgate_engine::reshape::template::RequestTemplate;
+use hookgate_message::MAX_LARGE_BODY;
+use hookgate_net::forward::RequestMode;
+use hookgate_net::forward::headers::{is_reserved, is_same_name};
+use hookgate_template::program::{Program, TransformSource};
+use hookgate_template::{FORM, Format, Template, validate};
+use http::HeaderName;
+
+use super::file::{Destination as Written, File, RefetchTable, Retry, TemplateTable, table_of};
+use super::loader::{Fingerprint, Loader, SecretSource};
+
+const MAX_HEADERS: usize = 32;
+
+/// Compiles a filter or template. Those of the API's tenants run in the sandbox.
+pub(super) fn script(
+    file: &File,
+    source: &str,
+    (format, step): (Format, ReshapeStep),
+    at: &KeyPath,
+    loader: &mut Loader<'_>,
+) -> Option<Script> {
+    let analysis = loader.take(at, validate(source, format))?;
+    let program: Arc<dyn Program> = match file.is_api_tenant {
+        true => loader
+            .take(at, file.programs.as_ref().ok_or("there is no sandbox"))?
+            .template(source, format),
+        false => Arc::new(loader.take(at, Template::compile(source, format))?),
+    };
+    let mut digest = Fingerprint::default();
+    digest.write(source.as_bytes());
+    let script = Script {
+        program,
+        step,
+        reads_body: analysis.reads_body,
+        keeps_charset: false,
+        analysis: Arc::new(analysis),
+        is_untrusted: file.is_api_tenant,
+        digest: digest.finish(),
+    };
+    if let Some(failure) = script.certain_failure() {
+        loader.warn(at.clone(), failure);
+    }
+    // A filter's warnings are reported with those of its route.
+    if format != Format::Condition {
+        for warning in script.warnings() {
+            loader.warn(at.clone(), warning);
+        }
+    }
+    Some(script)
+}
+
+/// Returns the keys of a destination that change its events.
+fn steps(written: &Written) -> impl Iterator<Item = &'static str> {
+    let keys = [
+        ("refetch", written.refetch.is_some()),
+        ("transform", written.transform.is_some()),
+        ("template", written.template.is_some()),
+    ];
+    keys.into_iter()
+        .filter_map(|(key, is_set)| is_set.then_some(key))
+}
+
+/// Reports each filter and each step as an error, for a program that would ignore it.
+pub(super) fn refuse_all(file: &File, what: &str, loader: &mut Loader<'_>) {
+    for declared in file.all_destinations() {
+        for key in
+            steps(declared.written).chain(declared.written.notify_after.map(|_| "notify_after"))
+        {
+            loader.error(declared.at.then(key), what);
+        }
+    }
+    let owned = file
+        .tenants
+        .iter()
+        .map(|(tenant, of)| (Some(&**tenant), &of.routes));
+    for (owner, routes) in owned.chain([(None, &file.routes)]) {
+        for (index, _) in routes
+            .iter()
+            .enumerate()
+            .filter(|(_, route)| route.when.is_some())
+        {
+            loader.error(
+                table_of(owner).then("routes").element(index).then("when"),
+                what,
+            );
+        }
+    }
+}
+
+/// Returns `None` if the destination gets events unchanged. A step that has an error is left out, and the error is recorded.
+pub(super) fn read(
+    file: &File,
+    written: &Written,
+    at: &KeyPath,
+    loader: &mut Loader<'_>,
+) -> Option<Box<Reshaper>> {
+    let is_unused = written.transform.is_none() && !written.transform_options.0.is_empty();
+    loader.refuse(
+        at.then("transform_options"),
+        is_unused.then_some("this key requires `transform`"),
+    );
+    steps(written).next()?;
+    Some(Box::new(Reshaper {
+        refetch: written
+            .refetch
+            .as_ref()
+            .and_then(|table| refetch(file, table, &at.then("refetch"), loader)),
+        transform: transform(file, written, &at.then("transform"), loader),
+        template: written
+            .template
+            .as_ref()
+            .map(|table| template(file, (written, table), &at.then("template"), loader))
+            .unwrap_or_default(),
+    }))
+}
+
+fn refetch(
+    file: &File,
+    table: &RefetchTable,
+    at: &KeyPath,
+    loader: &mut Loader<'_>,
+) -> Option<Refetch> {
+    let is_within = (1..=MAX_LARGE_BODY).contains(&table.max_body.0);
+    loader.refuse(
+        at.then("max_body"),
+        (!is_within).then_some("the value must be between 1 byte and 32 MiB"),
+    );
+    let url = loader
+        .take(
+            &at.then("url"),
+            table.url.as_deref().ok_or("this key is required"),
+        )?
+        .trim();
+    let path_start = url
+        .find("://")
+        .and_then(|scheme| Some(scheme + 3 + url[scheme + 3..].find(['/', '?'])?));
+    let parts = path_start
+        .map(|start| url.split_at(start))
+        .filter(|(origin, _)| !origin.contains('{'));
+    let wrong = "the URL needs a fixed scheme and host, followed by a path\nhint: write a URL such as \"https://api.example.com/events/{{ body.id }}\"";
+    let (origin, path) = loader.take(&at.then("url"), parts.ok_or(wrong))?;
+    let mut api = super::http::client(
+        &table.as_destination(Some(origin)),
+        &Retry::default(),
+        |key| at.then(key),
+        loader,
+    )?;
+    api.call.redact_query(path);
+    Some(Refetch {
+        path: script(
+            file,
+            path,
+            (Format::Path, ReshapeStep::Refetch),
+            &at.then("url"),
+            loader,
+        )?,
+        api: Destination {
+            call: Box::new(api.call),
+            breaker: api.breaker,
+        },
+        max_body: table.max_body.0,
+    })
+}
+
+fn transform(
+    file: &File,
+    written: &Written,
+    at: &KeyPath,
+    loader: &mut Loader<'_>,
+) -> Option<Script> {
+    let name = written.transform.as_ref()?.trim().to_ascii_lowercase();
+    let guarded =
+        "this key cannot be combined with `first_sequence`, because items have no sequence numbers";
+    loader.refuse(at.clone(), written.first_sequence.map(|_| guarded));
+    let missing = "this program has no WebAssembly sandbox\nhint: move the destination to hookgate.toml, and run `hookgate serve --role worker`";
+    let programs = loader.take(at, file.programs.as_ref().ok_or(missing))?;
+    let path = written
+        .transform_file()
+        .map(|path| loader.directory.join(path));
+    // Like a secret, the file needs to exist only on the machines that deliver.
+    if path.is_some() && matches!(loader.secrets, SecretSource::Skip) {
+        return None;
+    }
+    let source = path
+        .as_deref()
+        .map_or(TransformSource::BuiltIn(&name), TransformSource::File);
+    let loaded = loader.take(
+        at,
+        programs.transform(source, written.transform_options.json()),
+    )?;
+    loaded.digest.hash(&mut loader.fingerprint);
+    Some(Script {
+        program: loaded.program,
+        step: ReshapeStep::Transform,
+        reads_body: true,
+        // The items of `split` are UTF-8, whereas other transforms may pass bytes through.
+        keeps_charset: name != "split",
+        analysis: Arc::default(),
+        is_untrusted: file.is_api_tenant,
+        digest: 0,
+    })
+}
+
+/// Returns the source, the format and the media type of the body.
+fn body<'a>(
+    table: &'a TemplateTable,
+    at: &KeyPath,
+    loader: &mut Loader<'_>,
+) -> Option<(&'a str, Format, &'static str)> {
+    let [format, preset] = [&table.format, &table.preset]
+        .map(|name| name.as_ref().map(|name| name.trim().to_ascii_lowercase()));
+    loader.refuse(
+        at.then("format"),
+        (format.is_some() && table.body.is_none()).then_some("this key requires `body`"),
+    );
+    let format = match format.as_deref() {
+        None | Some("json") => Ok((Format::Json, "application/json")),
+        Some("form") => Ok((Format::Form, FORM)),
+        Some("xml") => Ok((Format::Xml, "application/xml")),
+        Some("text") => Ok((Format::Text, "text/plain; charset=utf-8")),
+        Some(_) => Err("the value must be `json`, `form`, `xml` or `text`"),
+    };
+    let source = match (preset.as_deref(), table.body.as_deref()) {
+        (None, body) => Ok(body),
+        (Some(_), Some(_)) => Err("this key cannot be combined with `body`"),
+        (Some("slack"), _) => Ok(Some(include_str!("presets/slack.json.j2"))),
+        (Some("pagerduty"), _) if table.secret_fields.contains_key("routing_key") => {
+            Ok(Some(include_str!("presets/pagerduty.json.j2")))
+        }
+        (Some("pagerduty"), _) => Err(
+            "PagerDuty needs an integration key\nhint: set `template.secret_fields.routing_key`",
+        ),
+        (Some(_), _) => Err("the value must be `slack` or `pagerduty`"),
+    };
+    let ((format, media_type), source) = (
+        loader.take(&at.then("format"), format)?,
+        loader.take(&at.then("preset"), source)?,
+    );
+    let is_misplaced =
+        !table.secret_fields.is_empty() && (source.is_none() || format != Format::Json);
+    loader.refuse(
+        at.then("secret_fields"),
+        is_misplaced.then_some("this key requires a `body` in JSON, or a `preset`"),
+    );
+    Some((source?, format, media_type))
+}
+
+fn header_name(
+    name: &str,
+    written: &Written,
+    earlier: &RequestTemplate,
+) -> Result<HeaderName, &'static str> {
+    let name = HeaderName::try_from(name)
+        .map_err(|_| "this is not a valid header name\nhint: use letters, digits and hyphens")?;
+    let mut fixed = written.headers.keys().chain(written.secret_headers.keys());
+    if is_reserved(&name) {
+        Err("only Hookgate can set this header\nhint: choose another name")
+    } else if fixed.any(|other| is_same_name(&other.to_ascii_lowercase(), name.as_str()))
+        || earlier.headers.iter().any(|(other, _)| *other == name)
+    {
+        Err("this header is set twice\nhint: header names are not case-sensitive")
+    } else if earlier.headers.len() == MAX_HEADERS {
+        Err("a template can have at most 32 headers")
+    } else {
+        Ok(name)
+    }
+}
+
+fn template(
+    file: &File,
+    (written, table): (&Written, &TemplateTable),
+    at: &KeyPath,
+    loader: &mut Loader<'_>,
+) -> RequestTemplate {
+    let compile = |source: &str, format, at: KeyPath, loader: &mut Loader<'_>| {
+        script(file, source, (format, ReshapeStep::Template), &at, loader)
+    };
+    for (key, is_set) in [
+        ("path", table.path.is_some()),
+        ("headers", !table.headers.is_empty()),
+        ("secret_fields", !table.secret_fields.is_empty()),
+    ] {
+        loader.refuse(
+            at.then(key),
+            (is_set && written.url.is_none())
+                .then_some("this key applies only to HTTP destinations"),
+        );
+    }
+    let mut template = RequestTemplate::default();
+    if let Some((source, format, media_type)) = body(table, at, loader) {
+        let what =
+            "a new body cannot be combined with `request = \"original\"`\nhint: remove one of them";
+        loader.refuse(
+            at.clone(),
+            (written.request == Some(RequestMode::Original)).then_some(what),
+        );
+        template.body =
+            compile(source, format, at.then("body"), loader).map(|script| (script, media_type));
+    }
+    if let Some(path) = &table.path {
+        loader.refuse(
+            at.then("path"),
+            (!path.trim().starts_with(['/', '?']))
+                .then_some("the value must start with `/` or `?`"),
+        );
+        template.path = compile(path, Format::Path, at.then("path"), loader);
+    }
+    for (name, source) in &table.headers {
+        let at = at.then("headers").then(name);
+        let name = loader.take(&at, header_name(name, written, &template));
+        template
+            .headers
+            .extend(name.zip(compile(source, Format::Header, at, loader)));
+    }
+    template
+}

@@ -1,0 +1,292 @@
+//! Reads the global routes and the routes of tenants.
+
+use std::collections::{BTreeMap, HashSet};
+
+use hookgate_config::problem::{KeyPath, nearest_of_few};
+use hookgate_delivery::outcome::ReshapeStep;
+use hookgate_engine::reshape::script::Script;
+use hookgate_engine::routing::route::unmatched::{TenantRule, UnmatchedRules};
+use hookgate_engine::routing::route::{FilteredRoute, Route, RouteIndex};
+use hookgate_message::Name;
+use hookgate_template::Format;
+
+use super::file::{Destination, File, Patterns, Route as Written, table_of};
+use super::loader::Loader;
+use super::{pattern_lint, reshape};
+
+/// The maximum length of the name of a tenant's destination.
+const MAX_NAME: usize = 63;
+
+/// The destinations that routes can name.
+#[derive(Clone, Copy)]
+struct RouteScope<'a> {
+    /// The file with the tenants' destinations.
+    file: &'a File,
+    /// For a tenant of the management API: the configuration file, which has the global destinations.
+    outer: Option<&'a File>,
+}
+
+impl RouteScope<'_> {
+    fn global(&self) -> &BTreeMap<String, Destination> {
+        &self.outer.unwrap_or(self.file).destinations
+    }
+}
+
+/// Returns the valid routes with their places in the file. The global routes come first.
+pub(super) fn read(file: &File, loader: &mut Loader<'_>) -> Vec<(KeyPath, FilteredRoute)> {
+    read_all(RouteScope { file, outer: None }, loader)
+}
+
+/// Like [`read`], for a tenant that is not in the configuration file `outer`.
+pub(super) fn read_beside(
+    file: &File,
+    outer: &File,
+    loader: &mut Loader<'_>,
+) -> Vec<(KeyPath, FilteredRoute)> {
+    read_all(
+        RouteScope {
+            file,
+            outer: Some(outer),
+        },
+        loader,
+    )
+}
+
+/// Returns only a tenant's routes. `outer` is the configuration file, if the tenant is not in it.
+pub(super) fn of_tenant(
+    file: &File,
+    outer: Option<&File>,
+    tenant: &str,
+    loader: &mut Loader<'_>,
+) -> Vec<(KeyPath, FilteredRoute)> {
+    let list = file.tenants.get(tenant).map_or(&[][..], |of| &of.routes);
+    read_list(RouteScope { file, outer }, Some(tenant), list, loader)
+}
+
+/// Returns only the global routes.
+pub(super) fn global(file: &File, loader: &mut Loader<'_>) -> Vec<(KeyPath, FilteredRoute)> {
+    read_list(RouteScope { file, outer: None }, None, &file.routes, loader)
+}
+
+fn read_list(
+    scope: RouteScope<'_>,
+    owner: Option<&str>,
+    list: &[Written],
+    loader: &mut Loader<'_>,
+) -> Vec<(KeyPath, FilteredRoute)> {
+    let routes = list.iter().enumerate().filter_map(|(index, written)| {
+        let at = table_of(owner).then("routes").element(index);
+        let route = route(scope, (owner, written), &at, loader)?;
+        pattern_lint::check(&route, owner.is_some(), &at, loader);
+        let filter = written
+            .when
+            .as_ref()
+            .map(|source| filter(scope, source, &route, &at.then("when"), loader));
+        Some((at, (route, filter)))
+    });
+    routes.collect()
+}
+
+/// Indexes routes that begin with the global ones. `file` has their tenants.
+pub(super) fn index(file: &File, routes: &[(KeyPath, FilteredRoute)]) -> RouteIndex {
+    let tenants = file.tenants.iter().map(|(name, tenant)| {
+        let rule = TenantRule {
+            unmatched: tenant.unmatched,
+            has_destinations: !tenant.destinations.is_empty(),
+        };
+        (name.clone(), rule)
+    });
+    let mut index = RouteIndex::with_filters(routes.iter().map(|(_, route)| route.clone()));
+    index.unmatched = UnmatchedRules {
+        default: file.queue.unmatched,
+        tenants: tenants.collect(),
+        global_routes: routes.partition_point(|(at, _)| !is_owned(at)),
+    };
+    index
+}
+
+/// Returns whether the route at this place belongs to a tenant.
+pub(super) fn is_owned(at: &KeyPath) -> bool {
+    at.keys().first().is_some_and(|table| table == "tenants")
+}
+
+fn filter(
+    scope: RouteScope<'_>,
+    source: &str,
+    route: &Route,
+    at: &KeyPath,
+    loader: &mut Loader<'_>,
+) -> Script {
+    if route.to.is_empty() {
+        loader.warn(at.clone(), "this filter has no effect, because `to = []` does not keep an event from other routes\nhint: put the opposite condition on those routes");
+    }
+    let find = |name: &String| {
+        let owned = name
+            .split_once('/')
+            .and_then(|(tenant, name)| scope.file.tenants.get(tenant)?.destinations.get(name));
+        owned.or(scope.global().get(name))
+    };
+    if route
+        .to
+        .iter()
+        .filter_map(find)
+        .any(|to| to.first_sequence.is_some())
+    {
+        loader.warn(at.clone(), "a destination has `first_sequence`, so an excluded event leaves a gap that parks its key\nhint: exclude only whole keys");
+    }
+    // A stored route is applied even if it has an error. Its events must then be parked.
+    let script = reshape::script(
+        scope.file,
+        source,
+        (Format::Condition, ReshapeStep::Filter),
+        at,
+        loader,
+    )
+    .unwrap_or_else(Script::invalid_filter);
+    pattern_lint::check_filter(route, &script, at, loader);
+    script
+}
+
+fn read_all(scope: RouteScope<'_>, loader: &mut Loader<'_>) -> Vec<(KeyPath, FilteredRoute)> {
+    let file = scope.file;
+    check_names(scope, loader);
+    let owned = file
+        .tenants
+        .iter()
+        .map(|(tenant, of)| (Some(tenant.as_str()), &of.routes));
+    let (mut routes, mut expected) = (Vec::new(), 0);
+    for (owner, list) in std::iter::once((None, &file.routes)).chain(owned) {
+        expected += list.len();
+        routes.extend(read_list(scope, owner, list, loader));
+    }
+    let used: HashSet<_> = routes
+        .iter()
+        .flat_map(|(_, (route, _))| &route.to)
+        .collect();
+    for unused in file
+        .all_destinations()
+        .filter(|declared| routes.len() == expected && !used.contains(&declared.name))
+    {
+        let what =
+            "no route uses this destination\nhint: add it to a route's `to` list, or remove it";
+        // The API creates a destination before its route, and its routes may be all that use a global destination.
+        if scope.outer.is_none() && (file.api.is_none() || unused.tenant.is_some()) {
+            loader.error(unused.at, what);
+        } else if scope.outer.is_some() {
+            loader.warn(unused.at, what);
+        }
+    }
+    routes
+}
+
+fn check_names(scope: RouteScope<'_>, loader: &mut Loader<'_>) {
+    for (tenant, of) in &scope.file.tenants {
+        let at = table_of(Some(tenant));
+        let what = "this is not a valid name for a tenant\n\
+            hint: use at most 63 lower-case letters, digits and hyphens, and do not start with a hyphen";
+        loader.refuse(at.clone(), Name::new(tenant).is_none().then_some(what));
+        for name in of.destinations.keys() {
+            let at = at.then("destinations").then(name);
+            let is_allowed = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
+            let full = format!("{tenant}/{name}");
+            if !(1..=MAX_NAME).contains(&name.len()) || !name.chars().all(is_allowed) {
+                let what = "this is not a valid name for a tenant's destination\n\
+                    hint: use at most 63 letters, digits, hyphens and underscores";
+                loader.error(at, what);
+            } else if scope.global().contains_key(&full) {
+                loader.error(
+                    at,
+                    format!(
+                        "a global destination is also called `{full}`\nhint: remove one of them"
+                    ),
+                );
+            }
+        }
+    }
+}
+
+fn route(
+    scope: RouteScope<'_>,
+    (owner, written): (Option<&str>, &Written),
+    at: &KeyPath,
+    loader: &mut Loader<'_>,
+) -> Option<Route> {
+    if owner.is_some() && written.tenant.is_some() {
+        let what = "a tenant's route matches only that tenant's events\n\
+            hint: remove this key, or move the route to the global [[routes]]";
+        loader.error(at.then("tenant"), what);
+    }
+    let missing = "this key is required\nhint: list the destinations, or write `to = []` to drop matching events";
+    let names = loader.take(&at.then("to"), written.to.as_ref().ok_or(missing))?;
+    let tenant = owner
+        .or(written.tenant.as_deref())
+        .unwrap_or("*")
+        .to_owned();
+    let [source, kind] = [&written.source, &written.kind].map(|patterns| {
+        patterns
+            .as_ref()
+            .map_or_else(|| "*".into(), Patterns::joined)
+    });
+    let mut to = Vec::new();
+    for name in names {
+        // A stored route outlives the global destination that it names. Its events must then be parked, and not dropped.
+        let missing = scope.outer.map(|_| format!("{tenant}/{name}"));
+        to.extend(
+            loader
+                .take(&at.then("to"), resolve(scope, owner, &tenant, name))
+                .or(missing),
+        );
+    }
+    Some(Route {
+        tenant,
+        source,
+        kind,
+        to,
+    })
+}
+
+/// Returns the full name of a destination in a route's `to` list. `tenant` is the route's pattern for the tenant.
+fn resolve(
+    scope: RouteScope<'_>,
+    owner: Option<&str>,
+    tenant: &str,
+    name: &str,
+) -> Result<String, String> {
+    let names_of = |tenant: &str| scope.file.tenants.get(tenant).map(|of| &of.destinations);
+    let owns =
+        |tenant: &str, name: &str| names_of(tenant).is_some_and(|names| names.contains_key(name));
+    if let Some(owner) = owner.filter(|owner| owns(owner, name)) {
+        return Ok(format!("{owner}/{name}"));
+    }
+    if scope.global().contains_key(name) {
+        return Ok(name.to_owned());
+    }
+    let shown = name.escape_debug();
+    match (
+        name.split_once('/')
+            .filter(|(other, name)| owns(other, name)),
+        owner,
+    ) {
+        (Some((other, _)), _) if other == tenant => Ok(name.to_owned()),
+        (Some((other, _)), Some(owner)) => Err(format!(
+            "`{shown}` belongs to the tenant `{other}`, and cannot receive the events of `{owner}`\n\
+             hint: add a destination under [tenants.{owner}.destinations], or share a global one"
+        )),
+        (Some((other, _)), None) => Err(format!(
+            "`{shown}` can receive only the events of the tenant `{other}`\n\
+             hint: move this route to [[tenants.{other}.routes]]"
+        )),
+        (None, _) => {
+            let own = owner
+                .and_then(names_of)
+                .into_iter()
+                .flat_map(|names| names.keys());
+            let hint = nearest_of_few(
+                name,
+                "destinations",
+                own.chain(scope.global().keys()).map(String::as_str),
+            );
+            Err(format!("there is no destination `{shown}`\nhint: {hint}"))
+        }
+    }
+}

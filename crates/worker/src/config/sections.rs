@@ -1,0 +1,342 @@
+//! The worker's sections of a configuration file, from which a worker is started and reloaded.
+
+use std::collections::{BTreeMap, HashSet};
+use std::fmt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use hookgate_config::problem::{KeyPath, Problem};
+use hookgate_config::secret::{Environment, SecretRef};
+use hookgate_engine::routing::Routing;
+use hookgate_engine::routing::route::unmatched::Unmatched;
+use hookgate_history::{HistorySettings, Location};
+use hookgate_net::proxy::Proxy;
+use hookgate_parking::any::ParkingSettings;
+use hookgate_template::program::ProgramLoader;
+
+use super::coverage::{self, RoutedSource};
+pub use super::file::ApiUse;
+use super::file::{
+    Database, Destination, File, History, Horizon, Parking, Queue, Retry, Route, Tenant,
+    WorkerTable,
+};
+use super::loader::{Loader, SecretSource};
+use super::{
+    MigrationTargets, backoff, database, destinations, history, ignored_proxy, limits,
+    migration_targets, parking, routes,
+};
+use crate::assembly::plan::WorkerPlan;
+use crate::config::bounds;
+
+/// The worker's tables of `hookgate.toml`, as they were parsed.
+pub struct ParsedSections {
+    /// `[worker]`
+    pub worker: WorkerTable,
+    /// `[retry]`
+    pub retry: Retry,
+    /// `[parking]`
+    pub parking: Parking,
+    /// `[horizon]`
+    pub horizon: Horizon,
+    /// `[history]`
+    pub history: Option<History>,
+    /// `[databases]`
+    pub databases: BTreeMap<String, Database>,
+    /// `[destinations]`
+    pub destinations: BTreeMap<String, Destination>,
+    /// `[[routes]]`
+    pub routes: Vec<Route>,
+    /// All tenants of the file, with their destinations and routes.
+    pub tenants: BTreeMap<String, Tenant>,
+    /// Set if the file has `[api]`.
+    pub api: Option<ApiUse>,
+    /// The sandbox for transforms, and for the templates of the API's tenants.
+    pub programs: Arc<dyn ProgramLoader>,
+    /// The URLs of the SQS queues to which the gateway sends.
+    pub queues: Vec<String>,
+}
+
+/// The worker's sections, before any secret is read.
+pub struct WorkerSections {
+    pub(super) file: File,
+    /// The directory against which relative paths are resolved.
+    pub(super) directory: PathBuf,
+    pub(super) aws_proxy: Option<Proxy>,
+}
+
+/// Omits the sections, because a URL may contain a token.
+impl fmt::Debug for WorkerSections {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("WorkerSections").finish_non_exhaustive()
+    }
+}
+
+impl WorkerSections {
+    /// Takes the sections of a file in `directory`.
+    pub fn new(parsed: ParsedSections, directory: &Path, aws_proxy: Option<Proxy>) -> Self {
+        let worker = parsed.worker;
+        let file = File {
+            queue: Queue {
+                visibility: worker.visibility,
+                max_in_flight: worker.max_in_flight,
+                max_bytes: worker.max_bytes,
+                drain: worker.drain,
+                unmatched: worker.unmatched,
+                dead_letters: worker.dead_letters,
+                ..Queue::default()
+            },
+            retry: parsed.retry,
+            parking: parsed.parking,
+            horizon: parsed.horizon,
+            history: parsed.history,
+            databases: parsed.databases,
+            destinations: parsed.destinations,
+            routes: parsed.routes,
+            tenants: parsed.tenants,
+            api: parsed.api,
+            programs: Some(parsed.programs),
+            gateway_queues: parsed.queues,
+            ..File::default()
+        };
+        Self {
+            file,
+            directory: directory.to_owned(),
+            aws_proxy,
+        }
+    }
+
+    /// Returns whether there is any destination or route, or the management API can add one. Otherwise no worker is started.
+    pub fn delivers(&self) -> bool {
+        self.file.delivers()
+    }
+
+    /// Returns whether the file itself has any destination or route.
+    pub fn has_routing(&self) -> bool {
+        self.file.has_routing()
+    }
+
+    /// Returns `worker.unmatched`.
+    pub fn unmatched(&self) -> Unmatched {
+        self.file.queue.unmatched
+    }
+
+    /// Returns the URL in `worker.dead_letters`.
+    pub fn dead_letters(&self) -> Option<&str> {
+        self.file.queue.dead_letters.as_deref()
+    }
+
+    /// Returns the directory of the parking store, or `None` if the store is not a file.
+    pub fn parking_directory(&self) -> Option<PathBuf> {
+        self.file.parking.directory(&self.directory)
+    }
+
+    /// Returns the references to all secrets and PEM files of destinations and databases.
+    pub fn references(&self) -> Vec<SecretRef> {
+        self.file.references(&self.directory)
+    }
+
+    pub(super) fn loader<'a>(&'a self, secrets: SecretSource<'a>) -> Loader<'a> {
+        let mut loader = Loader::new(&self.directory, secrets);
+        loader.aws.proxy.clone_from(&self.aws_proxy);
+        loader
+    }
+
+    /// Returns every problem that can be found without reading a secret.
+    pub fn validate(&self, sources: &[RoutedSource<'_>]) -> Vec<Problem> {
+        let (mut loader, at) = (self.loader(SecretSource::Skip), KeyPath::new(&["worker"]));
+        loader.refuse(
+            at.then("dead_letters"),
+            self.dead_letters().and_then(bounds::queue_url),
+        );
+        self.build(&mut loader);
+        history::read(&self.file, &mut loader);
+        control_location(&self.file, &mut loader);
+        let routes = routes::read(&self.file, &mut loader);
+        let is_valid = loader.first_error.is_none();
+        let mut problems = loader.into_problems();
+        if is_valid && self.delivers() {
+            let mut found = coverage::check(&self.file, &routes, sources);
+            // A global route may be meant for the tenants of the management API.
+            found.retain(|problem| {
+                self.file.api.is_none()
+                    || problem
+                        .path
+                        .keys()
+                        .first()
+                        .is_none_or(|table| table != "routes")
+            });
+            problems.extend(found);
+        }
+        problems
+    }
+
+    /// Reads the secrets and builds the destinations. Returns only the problems that [`Self::validate`] does not find.
+    ///
+    /// If the secrets of a destination cannot be used, the plan has a placeholder at which its events wait. There is no
+    /// plan if the parking store's secrets cannot be used.
+    pub fn plan(&self, environment: &dyn Environment) -> (Option<WorkerPlan>, Vec<Problem>) {
+        let mut loader = self.loader(SecretSource::Given(environment));
+        let plan = self.build(&mut loader);
+        let mut problems = loader.into_problems();
+        if !problems.is_empty() {
+            let known: HashSet<_> = self.validate(&[]).into_iter().collect();
+            problems.retain(|problem| !known.contains(problem));
+        }
+        (plan, problems)
+    }
+
+    fn build(&self, loader: &mut Loader<'_>) -> Option<WorkerPlan> {
+        let file = &self.file;
+        let parking = parking(file, loader).filter(|_| loader.first_error.is_none());
+        let limits = limits(&file.queue, &KeyPath::new(&["worker"]), loader);
+        let (destinations, declarations) = destinations::read(file, loader);
+        let routes = routes::index(file, &routes::read(file, loader));
+        let mut routing = Routing::new(
+            destinations,
+            declarations,
+            routes,
+            backoff(&file.retry, loader),
+        );
+        routing.file_tenants = Arc::new(file.tenants.keys().cloned().collect());
+        Some(WorkerPlan {
+            routing,
+            limits,
+            parking: parking?,
+            payloads: None,
+            aws_proxy: self.aws_proxy.clone(),
+        })
+    }
+
+    /// Returns a note if an HTTP destination ignores a proxy in the environment.
+    pub fn ignored_proxy(&self) -> Option<Problem> {
+        ignored_proxy(&self.file)
+    }
+
+    /// Returns the references to the secrets of all databases.
+    pub fn database_references(&self) -> Vec<SecretRef> {
+        self.file
+            .databases
+            .values()
+            .flat_map(Database::references)
+            .collect()
+    }
+
+    /// Returns the references to the secrets of the parking store's database, if it has one.
+    pub fn parking_references(&self) -> Vec<SecretRef> {
+        self.references_of(self.file.parking.database.as_ref())
+    }
+
+    /// Returns the references to the secrets of the history's database, if it has one.
+    pub fn history_references(&self) -> Vec<SecretRef> {
+        self.references_of(
+            self.file
+                .history
+                .as_ref()
+                .and_then(|history| history.database.as_ref()),
+        )
+    }
+
+    /// Returns the references to the secrets of the control store's database, if it has one.
+    pub fn control_references(&self) -> Vec<SecretRef> {
+        self.references_of(self.file.api.as_ref().and_then(|api| api.database.as_ref()))
+    }
+
+    /// Returns the control store's location if it is in PostgreSQL. Reads only the secrets of its database.
+    pub fn control_location(
+        &self,
+        environment: &dyn Environment,
+    ) -> Result<Option<Location>, Vec<Problem>> {
+        self.read(environment, |file, loader| {
+            Some(control_location(file, loader))
+        })
+    }
+
+    fn references_of(&self, database: Option<&String>) -> Vec<SecretRef> {
+        let database = database.and_then(|name| self.file.databases.get(name));
+        database
+            .into_iter()
+            .flat_map(Database::references)
+            .map(|secret| secret.below(&self.directory))
+            .collect()
+    }
+
+    /// Returns whether the file has `[history]`.
+    pub fn has_history(&self) -> bool {
+        self.file.history.is_some()
+    }
+
+    /// Returns the directory of the history, or `None` if there is none or it is in PostgreSQL.
+    pub fn history_directory(&self) -> Option<PathBuf> {
+        self.file.history.as_ref()?.directory(&self.directory)
+    }
+
+    /// Returns the settings of `[history]`, if the file has that section. Reads only the secrets of its database.
+    pub fn history(
+        &self,
+        environment: &dyn Environment,
+    ) -> Result<Option<HistorySettings>, Vec<Problem>> {
+        self.read(environment, |file, loader| {
+            Some(history::read(file, loader))
+        })
+    }
+
+    /// Returns the settings to record with if [`Self::history`] fails.
+    pub fn unavailable_history(&self) -> Option<HistorySettings> {
+        self.file.history.as_ref().map(history::unavailable)
+    }
+
+    /// Returns the location of the parking store. Reads only the secrets of its database.
+    pub fn parking(&self, environment: &dyn Environment) -> Result<ParkingSettings, Vec<Problem>> {
+        self.read(environment, parking)
+    }
+
+    /// Returns the databases and the parking store. Reads only their secrets.
+    pub fn migration_targets(
+        &self,
+        environment: &dyn Environment,
+        is_revert: bool,
+    ) -> Result<MigrationTargets, Vec<Problem>> {
+        self.read(environment, |file, loader| {
+            migration_targets(file, is_revert, loader)
+        })
+    }
+
+    /// Returns the tenant that owns a destination, if there is one.
+    pub fn destination_owner(&self, name: &str) -> Option<&str> {
+        self.file
+            .all_destinations()
+            .find(|declared| declared.name == name)?
+            .tenant
+    }
+
+    /// Returns the names of the destinations that belong to no tenant.
+    pub fn global_destinations(&self) -> impl Iterator<Item = &String> {
+        self.file.destinations.keys()
+    }
+
+    /// Returns the names of all destinations.
+    pub fn destination_names(&self) -> Vec<String> {
+        self.file.destination_names()
+    }
+
+    fn read<T>(
+        &self,
+        environment: &dyn Environment,
+        read: impl FnOnce(&File, &mut Loader<'_>) -> Option<T>,
+    ) -> Result<T, Vec<Problem>> {
+        let mut loader = self.loader(SecretSource::Given(environment));
+        let value = read(&self.file, &mut loader).filter(|_| loader.first_error.is_none());
+        value.ok_or_else(|| loader.into_problems())
+    }
+}
+
+fn control_location(file: &File, loader: &mut Loader<'_>) -> Option<Location> {
+    let name = file.api.as_ref()?.database.as_ref()?;
+    database::store(
+        file,
+        name,
+        "control",
+        &KeyPath::new(&["api", "database"]),
+        loader,
+    )
+}

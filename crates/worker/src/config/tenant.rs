@@ -1,0 +1,87 @@
+//! Builds the destinations and routes of a tenant that the management API defines, with the code that builds a file's.
+
+use hookgate_config::problem::Problem;
+use hookgate_config::secret::Environment;
+use hookgate_destinations::ConfiguredDestination;
+use hookgate_engine::routing::route::RouteIndex;
+use hookgate_engine::routing::{ActiveDestinations, activate};
+
+use super::coverage::{self, RoutedSource};
+use super::file::{File, Queue, Retry, Tenant};
+use super::loader::SecretSource;
+use super::sections::WorkerSections;
+use super::{destinations, routes};
+
+/// The destinations and routes of one tenant. Creating a plan opens no connection.
+pub struct TenantPlan {
+    pub(crate) destinations: ActiveDestinations<ConfiguredDestination>,
+    pub(crate) routes: RouteIndex,
+}
+
+impl WorkerSections {
+    pub(super) fn tenant_file(&self, name: &str, tenant: Tenant) -> File {
+        File {
+            queue: Queue {
+                unmatched: self.unmatched(),
+                ..Queue::default()
+            },
+            retry: Retry { ..self.file.retry },
+            tenants: [(name.to_owned(), tenant)].into(),
+            programs: self.file.programs.clone(),
+            is_api_tenant: true,
+            gateway_queues: self.file.gateway_queues.clone(),
+            ..File::default()
+        }
+    }
+
+    /// Returns the global routes and those of a tenant, without the tenant's filters, which are expensive to compile.
+    pub(super) fn unfiltered_routes(&self, name: &str, mut tenant: Tenant) -> RouteIndex {
+        for route in &mut tenant.routes {
+            route.when = None;
+        }
+        let own = self.tenant_file(name, tenant);
+        let mut loader = self.loader(SecretSource::Skip);
+        let mut all = routes::global(&self.file, &mut loader);
+        all.extend(routes::of_tenant(&own, Some(&self.file), name, &mut loader));
+        routes::index(&own, &all)
+    }
+
+    /// Warns of each of a tenant's sources at which an event of an unrouted type would park its key. This method blocks.
+    pub fn partly_routed(
+        &self,
+        name: &str,
+        tenant: Tenant,
+        sources: &[RoutedSource<'_>],
+    ) -> Vec<Problem> {
+        let index = self.unfiltered_routes(name, tenant);
+        sources
+            .iter()
+            .filter_map(|source| coverage::partly_routed(&index, source, true))
+            .collect()
+    }
+
+    /// Builds a tenant that is not in the file. It uses the file's retry policy, and its routes may name global
+    /// destinations. If there are `sources`, the problems include those of how they are routed.
+    pub fn tenant_plan(
+        &self,
+        (name, tenant): (&str, Tenant),
+        sources: &[RoutedSource<'_>],
+        environment: &dyn Environment,
+    ) -> (TenantPlan, Vec<Problem>) {
+        let own = self.tenant_file(name, tenant);
+        let mut loader = self.loader(SecretSource::Given(environment));
+        let (destinations, declarations) = destinations::read(&own, &mut loader);
+        let routes = routes::read_beside(&own, &self.file, &mut loader);
+        let mut problems = loader.into_problems();
+        if !sources.is_empty() && self.delivers() {
+            let mut all = routes::global(&self.file, &mut self.loader(SecretSource::Skip));
+            all.extend(routes.iter().cloned());
+            problems.extend(coverage::check(&own, &all, sources));
+        }
+        let plan = TenantPlan {
+            destinations: activate(destinations, declarations),
+            routes: routes::index(&own, &routes),
+        };
+        (plan, problems)
+    }
+}

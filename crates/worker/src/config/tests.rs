@@ -1,0 +1,471 @@
+use super::*;
+
+const GOOD: &str = r#"
+[queue]
+url = "http://127.0.0.1:9324/000000000000/events.fifo"
+
+[destinations.orders]
+url = "http://127.0.0.1:1/"
+allow_private = true
+
+[[routes]]
+source = "orders"
+to = ["orders"]
+"#;
+
+/// Loads a configuration from a temporary directory that also contains `files`.
+pub(super) fn loaded(text: &str, files: &[(&str, &str)]) -> Result<Loaded, Problems> {
+    let directory = tempfile::tempdir().unwrap();
+    for (name, text) in files.iter().chain([&("worker.toml", text)]) {
+        std::fs::write(directory.path().join(name), text).unwrap();
+    }
+    load(&directory.path().join("worker.toml"))
+}
+
+fn report(loaded: Result<Loaded, Problems>) -> String {
+    loaded
+        .map_or_else(|problems| problems, |loaded| loaded.problems)
+        .to_string()
+}
+
+#[test]
+fn a_short_file_is_enough_however_it_is_saved() {
+    for text in [
+        GOOD.to_owned(),
+        GOOD.replace('\n', "\r"),
+        format!("\u{feff}{}", GOOD.replace('\n', " \r\n")),
+    ] {
+        let Loaded {
+            settings, problems, ..
+        } = loaded(&text, &[]).unwrap();
+        assert_eq!(problems.iter().count(), 0, "{problems}");
+        assert_eq!(settings.queue.endpoint.unwrap(), "http://127.0.0.1:9324");
+        assert_eq!(settings.queue.region.unwrap(), "us-east-1");
+        assert!(
+            matches!(settings.parking, ParkingSettings::File(at) if at.is_absolute() && at.ends_with("parking"))
+        );
+        assert_eq!(settings.limits.max_in_flight, 100);
+        assert!(settings.destinations.contains_key("orders"));
+    }
+}
+
+#[test]
+fn a_pasted_character_that_breaks_a_line_is_named() {
+    for (line, cause) in [
+        ("source =\u{a0}\"orders\"", "special space (U+00A0)"),
+        ("source\u{a0}= \"orders\"", "special space (U+00A0)"),
+        ("source = \"orders\"\u{202f}", "special space (U+202F)"),
+        (
+            "\u{200b}source = \"orders\"",
+            "invisible character (U+200B)",
+        ),
+        ("source = “orders”", "typographic quote (U+201C)"),
+    ] {
+        let told = report(loaded(&GOOD.replace("source = \"orders\"", line), &[]));
+        assert!(
+            told.contains(":10: error") && told.contains(cause),
+            "{line}: {told}"
+        );
+    }
+}
+
+#[test]
+fn a_queue_at_aws_has_its_region_in_its_url() {
+    let url = "https://sqs.eu-west-1.amazonaws.com/123/hookgate.fifo";
+    let text = GOOD.replace("http://127.0.0.1:9324/000000000000/events.fifo", url);
+    let queue = loaded(&text, &[]).unwrap().settings.queue;
+    assert_eq!(
+        (queue.region.as_deref(), queue.endpoint),
+        (Some("eu-west-1"), None)
+    );
+}
+
+#[test]
+fn bytes_and_no_time_at_all_need_no_unit() {
+    let text = GOOD.replace("[queue]", "[queue]\nmax_bytes = '4096'\ndrain = '0'");
+    let limits = loaded(&text, &[]).unwrap().settings.limits;
+    assert_eq!((limits.max_bytes, limits.drain.as_nanos()), (4096, 0));
+}
+
+#[test]
+fn every_mistake_is_told_once_with_its_line_and_no_secret_is() {
+    let text = "[queue]\nurl = 'http://127.0.0.1:1/events'\nvisiblity = '1m'\ndrain = 25\nmax_in_flight = 0\n\
+        [destinations.orders]\nurl = 'http://10.0.0.1/hunter2'\nsecrets = 'hunter2'\ntimeout = '13h'\n\
+        [destinations.mail]\nsecrets = ['hunter2']\n\
+        [[routes]]\nto = ['order']\n[[routes]]\nsorce = 'x'\n";
+    let found = report(loaded(text, &[]));
+    for expected in [
+        ":2: error: queue.url: this is not a FIFO queue",
+        ":3: error: queue.visiblity: unknown key\n  hint: did you mean `visibility`?",
+        ":4: error: queue.drain: 25 has no unit\n  hint: write \"25s\"",
+        ":5: error: queue.max_in_flight: the value must be greater than zero",
+        ":7: error: destinations.orders.url: 10.0.0.1 is not a public address",
+        ":8: error: destinations.orders.secrets: the value is a string, but must be a list",
+        ":9: error: destinations.orders.timeout: the value must not exceed 12 hours",
+        ":10: error: destinations.mail.url: this key is required",
+        ":11: error: destinations.mail.secrets: the value is neither `env:NAME` nor `file:PATH`",
+        ":13: error: routes[0].to: there is no destination `order`\n  hint: did you mean `orders`?",
+        ":14: error: routes[1].to: this key is required",
+        ":15: error: routes[1].sorce: unknown key",
+        "12 problems",
+    ] {
+        assert!(found.contains(expected), "{expected}: {found}");
+    }
+    assert!(!found.contains("hunter2"), "{found}");
+}
+
+#[test]
+fn what_cannot_work_as_it_is_meant_is_told() {
+    for (from, to, expected) in [
+        (
+            ":1/",
+            ":99999/",
+            "error: destinations.orders.url: the URL's port must be a number",
+        ),
+        (
+            "http://127.0.0.1:1/",
+            "localhost:1",
+            "error: destinations.orders.url: the value is not a valid http:// or https:// URL",
+        ),
+        (
+            "[\"orders\"]",
+            "[]",
+            "error: destinations.orders: no route uses this destination",
+        ),
+        (
+            "[queue]",
+            "[queue]\nvisibility = '2s'",
+            "error: queue.visibility: the value must be between 3 seconds",
+        ),
+        (
+            "127.0.0.1:1/",
+            "a:b@127.0.0.1/",
+            "warning: destinations.orders.url: the user name",
+        ),
+        (
+            "127.0.0.1:1/\"\nallow_private = true",
+            "LocalHost:1\"",
+            "warning: destinations.orders.url: the URL refers to the local host",
+        ),
+        (
+            "true",
+            "true\ntimeout = '2h'",
+            "warning: destinations.orders.timeout: an event's attempts",
+        ),
+    ] {
+        let found = report(loaded(&GOOD.replace(from, to), &[]));
+        assert!(
+            found.contains(expected) && found.contains("1 problem in"),
+            "{expected}: {found}"
+        );
+    }
+}
+
+#[test]
+fn a_secrets_file_is_read_as_the_gateway_reads_it() {
+    let text = GOOD.replace("[queue]", "[queue]\naccess_key = 'a'\nsecret = 'file:key'");
+    let key = loaded(&text, &[("key", "secret\r\n")])
+        .unwrap()
+        .settings
+        .key;
+    assert_eq!(*key.unwrap().secret, "secret");
+    let marked = report(loaded(&text, &[("key", "\u{feff}secret")]));
+    assert!(marked.contains("byte order mark"), "{marked}");
+}
+
+fn beside_gateway(text: &str, url: &str) -> Result<Loaded, Problems> {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("hookgate.toml");
+    std::fs::write(&path, text).unwrap();
+    std::fs::write(path.with_file_name("b.key"), "secret").unwrap();
+    gateway::load(
+        &path,
+        &gateway::DestinationFlags {
+            url,
+            function: None,
+            secrets: &[],
+            allow_private: false,
+        },
+    )
+}
+
+const LISTEN: &str = "[queue.listen]\naccess_keys = { a = 'file:a.key', b = 'file:b.key' }\n";
+
+#[test]
+fn the_gateways_file_says_where_its_queue_is() {
+    for (more, at) in [
+        ("", "http://127.0.0.1:9324"),
+        (
+            "address = '[::]:7'\ntls_certificate = 'c'",
+            "https://[::1]:7",
+        ),
+    ] {
+        let worker = beside_gateway(&format!("{LISTEN}{more}"), "http://[::1]:1")
+            .unwrap()
+            .settings;
+        assert_eq!(worker.queue.url, format!("{at}/000000000000/events.fifo"));
+        assert_eq!(worker.key.unwrap().id, "b");
+    }
+}
+
+#[test]
+fn what_the_gateways_file_lacks_is_named() {
+    for (text, expected) in [
+        ("[server]", "the section [queue.listen] is missing"),
+        (
+            "[queue.listen]",
+            "create a key with `hookgate queue keys new`",
+        ),
+        ("queue.listen.address = '127.0.0.1:0'", "set a fixed port"),
+        ("queue.kind = 'memory'", "cannot be consumed"),
+        ("queue.kind = 'sqs'", "queue.sqs.url: this key is required"),
+        (LISTEN, "add `--allow-private`"),
+    ] {
+        let found = report(beside_gateway(text, "http://10.0.0.1/"));
+        assert!(found.contains(expected), "{expected}: {found}");
+    }
+}
+
+const DATABASE: &str = r#"
+[queue]
+url = "http://127.0.0.1:9324/000000000000/events.fifo"
+
+[databases.shop]
+url = "postgres://shop@localhost/shop"
+
+[destinations.orders]
+database = "shop"
+
+[[routes]]
+to = ["orders"]
+"#;
+
+#[test]
+fn a_ttl_within_the_horizon_is_refused_with_the_numbers() {
+    let with = |more: &str| {
+        loaded(
+            &DATABASE.replace("/shop\"", &format!("/shop\"\n{more}")),
+            &[],
+        )
+    };
+    let page = include_str!("../../../../docs/guides/postgres.md");
+    let documented = page
+        .split("```")
+        .find_map(|block| block.strip_prefix("text\n"));
+    let expected = format!(
+        ":7: error: databases.shop.processed_ttl: {}",
+        documented.unwrap()
+    );
+    let told = report(with("processed_ttl = '30days'"));
+    assert!(told.contains(&expected), "{told}");
+    assert!(with("processed_ttl = '81days'").is_err());
+    assert!(with("processed_ttl = '81days 1s'").is_ok());
+    assert!(with("processed_ttl = '53days'\n[horizon]\nparking_age = '1day'").is_ok());
+}
+
+#[test]
+fn a_mistake_about_a_database_is_told_once_and_no_password_is() {
+    let (url, user) = ("/shop\"", "database = \"shop\"");
+    let and = |line: &str, more: &str| DATABASE.replace(line, &format!("{line}\n{more}"));
+    let as_parking = |text: String| text + "[parking]\ndatabase = 'shop'\n";
+    let in_url = "postgres://u:hunter2@h/a";
+    for (text, expected) in [
+        (
+            as_parking(DATABASE.replace("shop@", "shop:hunter2@")),
+            "databases.shop.url: the URL contains a password",
+        ),
+        (
+            DATABASE.replace("postgres://shop@localhost/shop", "file:quoted"),
+            "looks wrong (the value is in quotes",
+        ),
+        (
+            DATABASE.replace(user, "database = 'Shop'"),
+            "did you mean `shop`?",
+        ),
+        (
+            DATABASE.replace(user, &format!("database = '{in_url}'")),
+            "set the URL as `url` in [databases.NAME]",
+        ),
+        (
+            GOOD.replace("http://127.0.0.1:1/", in_url),
+            "orders.url: this is a database URL",
+        ),
+        (
+            GOOD.replace("allow_private", "function = 'f'\nallow_private"),
+            "orders.function: this key applies only to database destinations",
+        ),
+        (
+            format!("{GOOD}[databases.a]\nurl = 'postgres:///a'"),
+            "databases.a: this database is not used",
+        ),
+        (
+            and(url, "schema = 'a-b'"),
+            "schema: the value is not a valid schema name",
+        ),
+        (
+            and(url, "max_connections = 0"),
+            "max_connections: the value must be greater than zero",
+        ),
+        (
+            and(url, "max_connections = 9000000000000"),
+            "max_connections: the value must not exceed 10000",
+        ),
+        (
+            and(url, "password = 'hunter2'"),
+            "password: the value is neither `env:NAME`",
+        ),
+        (
+            and(user, "url = 'http://a/'"),
+            "orders.url: this key applies only to HTTP",
+        ),
+        (
+            and(user, "inbox = false"),
+            "inbox: events would be discarded",
+        ),
+        (
+            and(user, "function = 'f(event)'"),
+            "function: the value is not a valid function name",
+        ),
+        (
+            as_parking(DATABASE.into()) + "path = 'p'",
+            "parking.database: this key cannot be combined with `parking.path` or",
+        ),
+    ] {
+        let found = report(loaded(&text, &[("quoted", &format!("\"{in_url}\""))]));
+        assert!(
+            found.contains(expected) && found.contains("1 problem in"),
+            "{expected}: {found}"
+        );
+        assert!(!found.contains("hunter2"), "{found}");
+    }
+}
+
+#[test]
+fn a_databases_url_may_be_in_a_file_however_that_is_saved() {
+    let text = DATABASE.replace("postgres://shop@localhost/shop", "file:url")
+        + "[parking]\ndatabase = 'shop'";
+    let expected = DatabaseSettings::from_url("postgres://u:p@h/a").unwrap();
+    let found = loaded(&text, &[("url", "\u{feff}postgres://u:p@h/a \r\n\r\n")]);
+    assert_eq!(
+        found.unwrap().settings.parking,
+        ParkingSettings::Database(expected)
+    );
+}
+
+#[test]
+fn what_does_not_fit_a_relay_is_told() {
+    let good = "[outbox]\ndatabase = 'a'\n[databases.a]\nurl = 'postgres://localhost/a'\n\
+        [destinations.b]\nqueue = 'https://sqs.eu-west-1.amazonaws.com/1/b.fifo'\n";
+    let said = |text: &str| {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, text).unwrap();
+        load_relay(file.path())
+            .err()
+            .map(|problems| problems.to_string())
+    };
+    assert_eq!(
+        said(&format!("\u{feff}{}", good.replace('\n', " \r\n"))),
+        None
+    );
+    for (from, to, expected) in [
+        (
+            "database = 'a'",
+            "",
+            "the name of the database in [databases]",
+        ),
+        (
+            "database = 'a'",
+            "database = 'b'",
+            "there is no such database",
+        ),
+        (
+            "[databases",
+            "poll = '0'\n[databases",
+            "must be between 1 ms and 1 minute",
+        ),
+        (".fifo", "", "this is not a FIFO queue"),
+        (
+            "queue",
+            "secrets = ['env:A']\nqueue",
+            "this key applies only to HTTP destinations, not to queue destinations",
+        ),
+        (
+            "queue",
+            "max_concurrent = 1001\nqueue",
+            "the value must not exceed 1000",
+        ),
+        (
+            "queue",
+            "database = 'a' #",
+            "a relay sends only to HTTP and SQS",
+        ),
+        ("[destinations.b]\nqueue", "#", "add [destinations.NAME]"),
+        (
+            "[destinations.b]",
+            "[[routes]]\n[destinations.b]",
+            "use separate files",
+        ),
+    ] {
+        let said = said(&good.replace(from, to)).expect(expected);
+        assert!(said.contains(expected), "{said}");
+    }
+    let said = report(loaded(
+        &GOOD.replace("allow_private = true", "queue = 'a'"),
+        &[],
+    ));
+    assert!(said.contains("not to queue destinations"), "{said}");
+}
+
+#[test]
+fn what_does_not_fit_a_merge_is_told() {
+    let said = |keys: &str| {
+        let http = "url = \"http://127.0.0.1:1/\"\nallow_private = true";
+        report(loaded(&GOOD.replace(http, keys), &[("key", "a-secret")]))
+    };
+    let google = "stage = 'gs://a', access_key = 'a', secret = 'file:key'";
+    let good = format!("merge = {{ {google}, warehouse = ' BigQuery ', table = ' Raw.events ' }}");
+    assert!(said(&good).starts_with("no problems"), "{}", said(&good));
+    for (keys, expected) in [
+        ("", "exactly one merge target is required"),
+        (
+            "duckdb = 'a', stage = 's3://a'",
+            "exactly one merge target is required",
+        ),
+        ("duckdb = 'a', table = 'a; b'", "not a valid table name"),
+        (
+            "duckdb = 'a', max_events = 0",
+            "must be between 1 and 100000",
+        ),
+        ("duckdb = 'a', linger = '61s'", "must not exceed 1 minute"),
+        (
+            "duckdb = 'a', region = 'a'",
+            "this key requires `merge.stage`",
+        ),
+        ("stage = \"s3://a/it's\"", "not a valid bucket URL"),
+        ("stage = 's3://a/../b'", "not a valid bucket URL"),
+        (
+            "stage = 's3://a', endpoint = 'a'",
+            "the value is not a valid http:// or https:// URL",
+        ),
+        ("stage = 's3://a'", "must be \"snowflake\" or"),
+        (
+            "stage = 's3://a', warehouse = 'bigquery'",
+            "starts with gs://",
+        ),
+        (
+            "stage = 'gs://a', warehouse = 'snowflake'",
+            "create a Cloud Storage HMAC key",
+        ),
+        (&format!("{google}, warehouse = 'bigquery'"), "DATASET.NAME"),
+    ] {
+        let said = said(&format!("merge = {{ {keys} }}"));
+        assert!(said.contains(expected), "{keys}: {said}");
+    }
+    for (key, expected) in [
+        ("function = 'a'", "configure two separate destinations"),
+        ("max_concurrent = 1", "set `merge.max_events`"),
+    ] {
+        let said = said(&format!("merge.duckdb = 'a'\n{key}"));
+        assert!(said.contains(expected), "{said}");
+    }
+}

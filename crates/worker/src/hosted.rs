@@ -1,0 +1,219 @@
+//! The interface through which the `hookgate` program runs a worker in its own process, from its own file.
+//!
+//! This module is not part of the stable API.
+
+mod parking;
+mod tenants;
+
+use hookgate_delivery::breaker::state_name;
+use hookgate_delivery::clock::wall_ms;
+use hookgate_delivery::parking::ParkingError;
+use hookgate_engine::routing::ActiveDestination;
+use hookgate_engine::work::backlog::BacklogRuntime;
+use hookgate_parking::any::AnyParking;
+use hookgate_process::admin::AdminResponse;
+use http::request::Parts;
+use hyper::body::Incoming;
+pub use parking::{ParkingHandle, StoredDestination};
+use serde::{Deserialize, Serialize};
+
+use crate::admin::AdminRoutes;
+pub use crate::assembly::instance::WorkerInstance;
+pub use crate::assembly::plan::{RemoteQueues, WorkerPlan};
+pub use crate::config::admin::AdminEndpoint;
+pub use crate::config::coverage::RoutedSource;
+pub use crate::config::history::check_history;
+pub use crate::config::sections::{ApiUse, ParsedSections, WorkerSections};
+pub use crate::config::tenant::TenantPlan;
+pub use crate::local_stores::LocalStores;
+pub use crate::sample::{SampleFailure, SampleResult};
+
+/// The tables of the worker's sections.
+pub mod tables {
+    pub use hookgate_engine::routing::route::unmatched::Unmatched;
+
+    pub use crate::config::file::{
+        Database, Destination, History, Horizon, Parking, Patterns, Payloads, Retry, Route, Tenant,
+        WorkerTable, is_worker_table,
+    };
+}
+
+/// Previews of an event's routes and requests.
+pub mod preview {
+    pub use crate::preview::{
+        Audience, DestinationPreview, Preview, Previewer, RequestPreview, RoutePreview,
+    };
+}
+
+/// The commands that both programs have.
+pub mod commands {
+    pub use hookgate_delivery::parking::command::filter::parse_time;
+
+    pub use crate::cli::CommandError;
+    pub use crate::cli::destinations::{list, set_paused, statements};
+    pub use crate::cli::migrate::MigrateOptions;
+    pub use crate::cli::parked::payload::readable;
+    pub use crate::cli::parked::{ParkedCommand, ReplayCommand, note, operator};
+    pub use crate::cli::source::WorkerLocator;
+    pub use crate::cli::test_destination::test_destination;
+    pub use crate::config::MigrationTargets;
+}
+
+/// A summary of a running worker.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct WorkerStatus {
+    /// The destinations, in the order of their names.
+    pub destinations: Vec<DestinationStatus>,
+    /// The totals of the parking store, which the worker reads twice per second.
+    pub parked: ParkedStatus,
+}
+
+/// The state of one destination.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct DestinationStatus {
+    /// The destination's name.
+    pub name: String,
+    /// `active`, `failing`, `rate-limited`, `circuit-open`, `paused` or `unavailable`.
+    pub state: String,
+    /// The number of events delivered since the start, or since the destination last changed.
+    pub delivered: u64,
+    /// The latest error, unless an event has been delivered since.
+    pub error: Option<String>,
+    /// The destination's backlog, which all workers share.
+    #[serde(default)]
+    pub backlog: BacklogStatus,
+}
+
+/// The size and age of a destination's backlog, without its parked keys.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+pub struct BacklogStatus {
+    /// The number of events.
+    pub events: u64,
+    /// How long the oldest event has been in the backlog, in seconds.
+    pub oldest_seconds: u64,
+}
+
+/// The totals of the parking store.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct ParkedStatus {
+    /// The number of parked keys.
+    pub keys: u64,
+    /// The number of parked events.
+    pub events: u64,
+    /// How long the oldest key has been parked, in seconds.
+    pub oldest_seconds: u64,
+}
+
+impl DestinationStatus {
+    fn of<D>(name: &str, active: &ActiveDestination<D>, backlog: Option<&BacklogRuntime>) -> Self {
+        let size = backlog
+            .and_then(|runtime| runtime.backlog.snapshot.load().sizes.get(name).copied())
+            .unwrap_or_default();
+        let (breaker, unusable) = (&active.destination.breaker, &active.declaration.error);
+        let error = unusable.clone().or_else(|| active.current_error());
+        let state = match (unusable, &error) {
+            (Some(_), _) => "unavailable",
+            (None, Some(_)) if !breaker.is_blocking() => "failing",
+            (None, _) => state_name(breaker),
+        };
+        Self {
+            name: name.to_owned(),
+            state: state.into(),
+            delivered: breaker.deliveries(),
+            error,
+            backlog: BacklogStatus {
+                events: size.events,
+                oldest_seconds: size.age_seconds(wall_ms()),
+            },
+        }
+    }
+}
+
+impl WorkerPlan {
+    /// Returns the error of each destination whose secrets cannot be used, unless that is already so in the running worker.
+    pub fn newly_unavailable(&self, running: Option<&WorkerInstance>) -> Vec<String> {
+        let before = running.map(|worker| worker.work.routing.load_full());
+        let all = self
+            .routing
+            .newly_unavailable(before.as_deref())
+            .into_iter();
+        all.filter_map(|(_, declared)| declared.error.clone())
+            .collect()
+    }
+}
+
+impl WorkerInstance {
+    /// Returns whether the last request to receive messages succeeded.
+    pub fn is_ready(&self) -> bool {
+        self.work.telemetry.is_ready()
+    }
+
+    /// Returns whether any route names notifications.
+    pub fn has_subscribers(&self) -> bool {
+        self.work.routing.load().has_subscribers()
+    }
+
+    /// Describes each destination whose secrets cannot be used.
+    pub fn unavailable(&self) -> Vec<DestinationStatus> {
+        let routing = self.work.routing.load();
+        let all = routing
+            .iter()
+            .filter(|(_, active)| active.declaration.error.is_some());
+        all.map(|(name, active)| DestinationStatus::of(name, active, self.work.backlog.as_deref()))
+            .collect()
+    }
+
+    /// Reads the sizes of the backlogs now, for [`Self::status`].
+    pub async fn refresh_status(&self) {
+        if let Some(backlog) = &self.work.backlog {
+            backlog.current().await;
+        }
+    }
+
+    /// Returns the states of the destinations and the totals of the parking store.
+    pub fn status(&self) -> WorkerStatus {
+        let routing = self.work.routing.load();
+        let [keys, events, oldest_seconds] = self.work.telemetry.parked_gauges();
+        WorkerStatus {
+            destinations: routing
+                .sorted()
+                .into_iter()
+                .map(|(name, active)| {
+                    DestinationStatus::of(name, active, self.work.backlog.as_deref())
+                })
+                .collect(),
+            parked: ParkedStatus {
+                keys,
+                events,
+                oldest_seconds,
+            },
+        }
+    }
+
+    /// Begins a read transaction on the parking file, or returns `None` if the store is remote. This method may block.
+    pub fn parking_snapshot(&self) -> Result<Option<redb::ReadTransaction>, ParkingError> {
+        match &*self.work.parking {
+            AnyParking::File(file) => file.snapshot().map(Some),
+            AnyParking::Table(_) | AnyParking::Database(_) => Ok(None),
+        }
+    }
+
+    /// Encodes the worker's metrics in the OpenMetrics text format.
+    pub fn metrics(&self) -> String {
+        AdminRoutes::of(&self.work, &self.work.routing.load()).metrics()
+    }
+
+    /// Like [`Self::metrics`], but creates no series for a destination that has had no attempt and no pause.
+    pub fn metrics_without_idle(&self) -> String {
+        let routing = self.work.routing.load();
+        let mut routes = AdminRoutes::of(&self.work, &routing);
+        routes.destinations.retain(|listed| listed.has_activity);
+        routes.metrics()
+    }
+
+    /// Responds to an admin request for `/destinations` or `/parked`. The caller must have checked access.
+    pub async fn command(&self, head: &Parts, body: Incoming) -> AdminResponse {
+        let routing = self.work.routing.load_full();
+        Box::pin(AdminRoutes::of(&self.work, &routing).command(head, body)).await
+    }
+}

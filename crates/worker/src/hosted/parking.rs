@@ -1,0 +1,221 @@
+//! The gateway's access to the parking store: the counts for `max_backlog`, and the operations of the management API.
+
+mod identity;
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+
+use hookgate_delivery::clock::wall_ms;
+use hookgate_delivery::history::WorkerHistory;
+use hookgate_delivery::parking::ParkingError;
+use hookgate_delivery::parking::backlog::parked::ParkedScope;
+use hookgate_delivery::parking::backlog::settings::BacklogSettings;
+use hookgate_delivery::parking::command::{
+    Command, DetailedReport, KeyFilter, RelatedStores, SkipUnit, scope_of,
+};
+use hookgate_delivery::parking::kept::KeptBodies;
+use hookgate_engine::notify::store::report_source;
+use hookgate_history::Recorder;
+use hookgate_net::proxy::Proxy;
+use hookgate_parking::any::{AnyParking, ParkingSettings};
+
+use crate::assembly::instance::WorkerInstance;
+
+/// The start of a key that is a digest. Any other key starts with its tenant's name and a dot.
+const DIGEST_PREFIX: &str = "~";
+
+/// A parking store, whose worker may be in this process.
+#[derive(Clone)]
+pub struct ParkingHandle(Arc<AnyParking>, Option<Arc<KeptBodies>>);
+
+/// The state of a destination that all workers share. Times are milliseconds since the Unix epoch.
+pub struct StoredDestination {
+    /// The start of the current pause.
+    pub paused_since: Option<u64>,
+    /// The number of events in the backlog, without its parked keys.
+    pub events: u64,
+    /// When the oldest of them moved to the backlog.
+    pub oldest: Option<u64>,
+}
+
+impl ParkingHandle {
+    /// Opens a store that several processes can share. Returns `None` for a file, which only its worker can open.
+    pub async fn open(settings: &ParkingSettings, aws_proxy: Option<Proxy>) -> Option<Self> {
+        if settings.directory().is_some() {
+            return None;
+        }
+        Some(Self(
+            AnyParking::open(settings, aws_proxy).await.ok()?.into(),
+            None,
+        ))
+    }
+
+    /// Uses the store of a worker in this process.
+    pub fn of(worker: &WorkerInstance) -> Self {
+        Self(Arc::clone(&worker.work.parking), worker.work.kept_bodies())
+    }
+
+    fn related(&self, history: Recorder) -> RelatedStores {
+        RelatedStores {
+            history: WorkerHistory(Arc::new(history)),
+            kept: self.1.clone(),
+        }
+    }
+
+    /// Returns the number of waiting events by tenant. An event counts once for each of its destinations.
+    pub async fn backlog_counts(&self) -> Result<HashMap<String, u64>, ParkingError> {
+        let mut counts = HashMap::new();
+        for ((_, tenant), events) in self.0.backlog_store().overview().await?.totals {
+            *counts.entry(tenant).or_default() += events;
+        }
+        Ok(counts)
+    }
+
+    /// Returns the number of a tenant's waiting events by destination.
+    pub async fn tenant_backlogs(
+        &self,
+        tenant: &str,
+    ) -> Result<BTreeMap<String, u64>, ParkingError> {
+        let totals = self.0.backlog_store().overview().await?.totals;
+        let own = totals.into_iter().filter(|((_, owner), _)| owner == tenant);
+        Ok(own.map(|((name, _), events)| (name, events)).collect())
+    }
+
+    /// Records that a source has begun or ceased to reject deliveries, for a worker to report. Returns `false` if the call is
+    /// to be repeated later.
+    pub async fn report_source(
+        &self,
+        tenant: &str,
+        source: &str,
+        is_rejecting: bool,
+    ) -> Result<bool, ParkingError> {
+        report_source(&*self.0.backlog_store(), tenant, source, is_rejecting).await
+    }
+
+    /// Returns a destination's pause and backlog.
+    pub async fn destination(&self, name: &str) -> Result<StoredDestination, ParkingError> {
+        let store = self.0.backlog_store();
+        let overview = store.overview().await?;
+        let totals = overview.totals.iter();
+        let own = totals.filter(|((destination, _), _)| destination == name);
+        let events = own.map(|(_, events)| events).sum();
+        Ok(StoredDestination {
+            paused_since: BacklogSettings::of(&overview)?.pause(name).since,
+            events,
+            oldest: match events {
+                0 => None,
+                _ => store.oldest(name).await?,
+            },
+        })
+    }
+
+    /// Returns the destinations that are paused or have a backlog, without the times of their oldest events.
+    pub async fn destinations(&self) -> Result<BTreeMap<String, StoredDestination>, ParkingError> {
+        let overview = self.0.backlog_store().overview().await?;
+        let settings = BacklogSettings::of(&overview)?;
+        let totals = overview
+            .totals
+            .iter()
+            .map(|((name, _), events)| (name, *events));
+        let mut found = BTreeMap::new();
+        for (name, events) in totals.chain(settings.recorded_names().map(|name| (name, 0))) {
+            let paused_since = settings.pause(name).since;
+            if events > 0 || paused_since.is_some() {
+                let empty = StoredDestination {
+                    paused_since,
+                    events: 0,
+                    oldest: None,
+                };
+                found.entry(name.clone()).or_insert(empty).events += events;
+            }
+        }
+        Ok(found)
+    }
+
+    /// Runs a command on one page of the keys of all tenants.
+    pub async fn run(
+        &self,
+        command: &Command,
+        destination: Option<&str>,
+        history: Recorder,
+    ) -> Result<DetailedReport, ParkingError> {
+        let related = self.related(history);
+        let scope = scope_of(destination);
+        Box::pin(command.page_in(&*self.0, scope, SkipUnit::Item, &related, wall_ms())).await
+    }
+
+    /// Pauses or resumes a destination. Workers notice that when they next read the store.
+    pub async fn set_paused(&self, name: &str, is_paused: bool) -> Result<(), ParkingError> {
+        let store = self.0.backlog_store();
+        let mut settings = BacklogSettings::read(&*store).await?;
+        settings
+            .set_paused(&*store, name, is_paused, wall_ms())
+            .await
+    }
+
+    /// Runs a command on one page of a tenant's keys. The command's `source` is a pattern for the name alone. With
+    /// `destinations`, the command sees only the events that are parked for one of them. The empty name stands for events
+    /// without a route.
+    pub async fn run_for_tenant(
+        &self,
+        command: Command,
+        tenant: &str,
+        destinations: Option<&[String]>,
+        history: Recorder,
+    ) -> Result<DetailedReport, ParkingError> {
+        let source = format!(
+            "{tenant}/{}",
+            command.which.source.as_deref().unwrap_or("*")
+        );
+        let mut rest = Command {
+            which: KeyFilter {
+                source: Some(source),
+                ..command.which
+            },
+            ..command
+        };
+        let related = self.related(history);
+        let mut all = DetailedReport::default();
+        for prefix in [&format!("{tenant}."), DIGEST_PREFIX] {
+            let after = rest.after.take().filter(|after| **after > *prefix);
+            let start = rest.which.key.as_ref().or(after.as_ref());
+            if start.is_some_and(|key| !key.starts_with(prefix)) {
+                rest.after = after;
+                continue;
+            }
+            rest.after = Some(after.unwrap_or_else(|| prefix.to_owned()));
+            if rest.limit == Some(0) {
+                all.report.next = Some(prefix.to_owned());
+                break;
+            }
+            let scope = ParkedScope::Range {
+                prefix,
+                destinations,
+            };
+            let page = Box::pin(rest.page_in(&*self.0, scope, SkipUnit::Item, &related, wall_ms()))
+                .await?;
+            all.extend(page);
+            if all.report.next.is_some() {
+                break;
+            }
+            rest.limit = rest
+                .limit
+                .map(|limit| limit.saturating_sub(all.report.keys.len()));
+        }
+        Ok(all)
+    }
+}
+
+impl WorkerInstance {
+    /// Pauses or resumes a destination for all workers, and for this one at once. Resuming also closes its circuit breaker.
+    pub async fn set_paused(&self, name: &str, is_paused: bool) -> Result<(), ParkingError> {
+        let routing = self.work.routing.load_full();
+        match self.work.backlog.as_ref().zip(routing.get(name)) {
+            Some((backlog, active)) => {
+                let state = (&active.stored_pause, &active.destination.breaker);
+                backlog.set_paused(name, is_paused, state).await
+            }
+            None => ParkingHandle::of(self).set_paused(name, is_paused).await,
+        }
+    }
+}

@@ -1,0 +1,79 @@
+//! The gateway's access to the identity of the parking store.
+
+use hookgate_delivery::parking::ParkingError;
+use hookgate_net::proxy::Proxy;
+use hookgate_parking::any::{AnyParking, ParkingSettings};
+use hookgate_parking::identity::{CONTROL, ParkingIdentity};
+
+use super::ParkingHandle;
+
+impl ParkingHandle {
+    /// Opens any store without creating it. A file cannot be opened while its worker runs.
+    pub async fn open_for_command(
+        settings: &ParkingSettings,
+        aws_proxy: Option<Proxy>,
+        writes: bool,
+    ) -> Result<Self, ParkingError> {
+        let store = AnyParking::open_for_command(settings, aws_proxy, writes).await?;
+        Ok(Self(store.into(), None))
+    }
+
+    /// Opens a store only to `read` it. A worker that starts meanwhile waits for its file instead of failing.
+    pub async fn inspect<T>(
+        settings: &ParkingSettings,
+        aws_proxy: Option<Proxy>,
+        read: impl AsyncFnOnce(&Self) -> T,
+    ) -> Result<T, ParkingError> {
+        let read = async |store: AnyParking| read(&Self(store.into(), None)).await;
+        AnyParking::inspect(settings, aws_proxy, read).await
+    }
+
+    /// Reads the store's identity, which is empty if its table or schema does not exist.
+    pub async fn identity(&self) -> Result<ParkingIdentity, ParkingError> {
+        self.0.identity().await
+    }
+
+    /// Returns the store's id, which becomes `known` or else a new one if the store has none.
+    pub async fn assign_id(&self, known: Option<String>) -> Result<String, ParkingError> {
+        self.0.assign_id(known).await
+    }
+
+    /// Records the id of an embedded queue unless the store has one, and returns the recorded id.
+    pub async fn adopt_queue(&self, id: &str) -> Result<String, ParkingError> {
+        self.0.adopt_queue(id).await
+    }
+
+    /// Replaces the recorded id of the embedded queue.
+    pub async fn set_queue(&self, id: &str) -> Result<(), ParkingError> {
+        self.0.set_queue(id).await
+    }
+
+    /// Sets [`ParkingIdentity::generation`] and [`ParkingIdentity::sequence`].
+    pub async fn set_generation(&self, generation: u64, sequence: u64) -> Result<(), ParkingError> {
+        self.0.set_generation(generation, sequence).await
+    }
+
+    /// Returns the highest sequence number that a queue gave to a stored event, or `None` without events. This reads all keys.
+    pub async fn last_sequence(&self) -> Result<Option<u128>, ParkingError> {
+        let position = match self.0.last_position().await {
+            Err(error) if error.is_missing_store() => None,
+            position => position?,
+        };
+        // A position in the provider's order does not begin with a digit.
+        Ok(position.map(|position| {
+            let digits = position.split(|c: char| !c.is_ascii_digit()).next();
+            digits.and_then(|digits| digits.parse().ok()).unwrap_or(0)
+        }))
+    }
+
+    /// Returns the recorded id of the control store. Fails if the table or schema does not exist.
+    pub async fn control_id(&self) -> Result<Option<String>, ParkingError> {
+        let settings = self.0.backlog_store().overview().await?.settings;
+        Ok(settings.and_then(|mut settings| settings.remove(CONTROL)))
+    }
+
+    /// Replaces the recorded id of the control store.
+    pub async fn set_control_id(&self, id: &str) -> Result<(), ParkingError> {
+        self.0.backlog_store().put_setting(CONTROL, id).await
+    }
+}

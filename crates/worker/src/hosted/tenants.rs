@@ -1,0 +1,79 @@
+//! Applies the tenants of the management API to a running worker, and removes the stored events of deleted ones.
+
+use hookgate_delivery::clock::wall_ms;
+use hookgate_delivery::parking::ParkingError;
+use hookgate_delivery::parking::backlog::settings::BacklogSettings;
+use hookgate_delivery::parking::command::{Command, CommandKind, KeyFilter, RelatedStores};
+use hookgate_engine::routing::tenant::{TenantMode, TenantRouting};
+use hookgate_engine::work::tenants::TenantRefresh;
+
+use crate::assembly::instance::WorkerInstance;
+use crate::config::tenant::TenantPlan;
+use crate::sample::{SampleResult, send_sample};
+
+impl TenantPlan {
+    /// Sends a sample event to the destination `TENANT/NAME`. Returns `None` if there is no such HTTP destination.
+    pub async fn test(&self, name: &str) -> Option<SampleResult> {
+        send_sample(self.destinations.get(name)?).await
+    }
+}
+
+impl WorkerInstance {
+    /// Like [`TenantPlan::test`], for one of this worker's destinations.
+    pub async fn test(&self, name: &str) -> Option<SampleResult> {
+        let routing = self.work.routing.load_full();
+        send_sample(routing.get(name)?).await
+    }
+
+    /// Sets the function with which the worker asks for a tenant's current settings. Call this before the worker runs.
+    pub fn follow_tenants(&self, refresh: TenantRefresh) {
+        self.work.refresh.get_or_init(|| refresh);
+    }
+
+    /// Replaces a tenant. `version` is the version of the control store in which it last changed.
+    pub fn set_tenant(&self, name: &str, plan: TenantPlan, mode: TenantMode, version: u64) {
+        let tenant = TenantRouting::new(version, mode, plan.destinations, plan.routes);
+        let _changing = self.lock_routing();
+        self.work.replace_tenant(name, Some(tenant));
+    }
+
+    /// Forgets a tenant. Its events wait until the API or the file defines it again.
+    pub fn remove_tenant(&self, name: &str) {
+        let _changing = self.lock_routing();
+        self.work.replace_tenant(name, None);
+    }
+
+    /// Drops a deleted tenant's parked events, and ends the pauses of its destinations. Returns whether the parking store
+    /// had nothing left of the tenant. Its backlogs drain by themselves.
+    pub async fn purge_tenant(&self, name: &str) -> Result<bool, ParkingError> {
+        let (parking, now) = (&*self.work.parking, wall_ms());
+        let store = parking.backlog_store();
+        // The backlog is read first, because an entry may be parked meanwhile.
+        let overview = store.overview().await?;
+        let is_drained = overview
+            .totals
+            .iter()
+            .all(|((_, tenant), events)| tenant != name || *events == 0);
+        let mut settings = BacklogSettings::of(&overview)?;
+        for destination in settings.paused_of(name) {
+            settings
+                .set_paused(&*store, &destination, false, now)
+                .await?;
+        }
+        let command = Command {
+            what: CommandKind::Drop,
+            which: KeyFilter {
+                source: Some(format!("{name}/*")),
+                ..KeyFilter::default()
+            },
+            who: "hookgate".into(),
+            reason: "the tenant was deleted".into(),
+            ..Command::default()
+        };
+        let related = RelatedStores {
+            kept: self.work.kept_bodies(),
+            ..RelatedStores::default()
+        };
+        Ok(!command.run_recorded(parking, &related, now).await?.changed && is_drained)
+    }
+}

@@ -1,0 +1,15 @@
+//! Configures, assembles and operates a worker. Both programs use this crate.
+
+pub mod admin;
+pub mod assembly;
+mod check;
+pub mod cli;
+pub mod config;
+mod error;
+pub mod hosted;
+mod local_stores;
+mod preview;
+mod relay;
+mod reload;
+mod replays;
+mod sample;

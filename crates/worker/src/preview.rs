@@ -1,0 +1,313 @@
+//! Shows which routes match an event, and the requests that its destinations would get. It sends nothing.
+
+use std::collections::HashMap;
+
+use hookgate_delivery::destination::TemplatedHead;
+use hookgate_delivery::outcome::{FailedAttempt, Failure};
+use hookgate_delivery::pattern::fits;
+use hookgate_destinations::http::Http;
+use hookgate_engine::reshape::Reshaper;
+use hookgate_engine::reshape::input::InputCache;
+use hookgate_engine::reshape::script::{Script, any_passes};
+use hookgate_engine::routing::route::{LIST_SEPARATOR, Route, RouteIndex};
+use hookgate_message::{KeptNames, Message, Received};
+use hookgate_template::program::Item;
+use http_body_util::BodyExt as _;
+use percent_encoding::percent_decode_str;
+
+const MASK: &str = "***";
+
+/// The maximum number of requests for a destination, and the total size from which it gets no further ones.
+const MAX_REQUESTS: usize = 20;
+const MAX_BYTES: usize = 1 << 20;
+
+/// The reader of a preview.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Audience {
+    /// Someone who can read the configuration file.
+    Operator,
+    /// A client of the management API, who does not see the file's paths and header values.
+    Api,
+    /// Like `Api`, without global routes and destinations.
+    Tenant,
+}
+
+/// The results for one event.
+#[derive(Default)]
+pub struct Preview {
+    /// The routes that apply to the event's tenant.
+    pub routes: Vec<RoutePreview>,
+    /// The destinations of the routes that match.
+    pub destinations: Vec<DestinationPreview>,
+    /// Whether no route matches, and `unmatched = "skip"` applies.
+    pub is_skipped: bool,
+}
+
+/// The result of one route.
+pub struct RoutePreview {
+    /// Whether the route belongs to the tenant.
+    pub is_owned: bool,
+    /// Its position in its list, from 0.
+    pub index: usize,
+    /// The names of its destinations.
+    pub to: Vec<String>,
+    /// `matched`, `skipped`, `filtered` or `failed`.
+    pub result: &'static str,
+    /// The reason for the result.
+    pub reason: String,
+}
+
+/// The requests for one destination.
+#[derive(Default)]
+pub struct DestinationPreview {
+    /// The destination's name.
+    pub name: String,
+    /// The URL that would be fetched first. There are requests only if its response was supplied.
+    pub refetch: Option<String>,
+    /// The requests for the first items.
+    pub requests: Vec<RequestPreview>,
+    /// The number of items.
+    pub items: usize,
+    /// The reason why the event would not be delivered.
+    pub error: Option<String>,
+}
+
+/// One request. Secrets are masked.
+#[derive(Default)]
+pub struct RequestPreview {
+    /// The method, or nothing if the destination is not reached over HTTP.
+    pub method: String,
+    /// The URL, or nothing.
+    pub url: String,
+    /// The headers.
+    pub headers: Vec<(String, String)>,
+    /// The body.
+    pub body: Vec<u8>,
+}
+
+pub(crate) struct PreviewedRoute {
+    pub is_owned: bool,
+    pub index: usize,
+    pub route: Route,
+    /// The filter and its source.
+    pub filter: Option<(Script, String)>,
+}
+
+pub(crate) struct PreviewedDestination {
+    pub http: Option<Box<Http>>,
+    pub reshaper: Box<Reshaper>,
+    pub hidden_headers: Vec<String>,
+    pub hides_path: bool,
+    pub hides_refetch: bool,
+    pub error: Option<String>,
+}
+
+/// The routes and destinations of one tenant.
+#[derive(Default)]
+pub struct Previewer {
+    /// Includes the routes that the audience does not see.
+    pub(crate) index: RouteIndex,
+    pub(crate) routes: Vec<PreviewedRoute>,
+    pub(crate) destinations: HashMap<String, PreviewedDestination>,
+}
+
+/// Masks signatures before a template can copy them.
+fn mask_signatures(event: &mut Received<'_>, kept: &KeptNames) {
+    for (_, value) in event
+        .context
+        .headers
+        .iter_mut()
+        .filter(|(name, _)| kept.is_signature(name))
+    {
+        *value = MASK.into();
+    }
+    if let Some(query) = &mut event.context.query {
+        let pairs = query.split('&').map(|pair| match pair.split_once('=') {
+            Some((name, _)) if kept.is_signature(&percent_decode_str(name).decode_utf8_lossy()) => {
+                format!("{name}={MASK}")
+            }
+            _ => pair.to_owned(),
+        });
+        *query = pairs.collect::<Vec<_>>().join("&").into();
+    }
+}
+
+impl Previewer {
+    /// Previews a message that has its real body. `fetched` stands for the response to each `refetch`.
+    pub async fn run(&self, message: &Message, fetched: Option<&[u8]>) -> Result<Preview, String> {
+        let mut event = Received::read(message).map_err(|error| error.to_string())?;
+        mask_signatures(&mut event, &KeptNames::of(message));
+        let (mut preview, cache) = (Preview::default(), InputCache::default());
+        for previewed in &self.routes {
+            let (result, reason) = previewed.result(&event, &cache).await;
+            let mut to = previewed.route.to.clone();
+            to.retain(|name| self.destinations.contains_key(name));
+            for name in &to {
+                if result == "matched"
+                    && preview.destinations.iter().all(|known| known.name != *name)
+                {
+                    let mut shown = DestinationPreview {
+                        name: name.clone(),
+                        ..DestinationPreview::default()
+                    };
+                    let made = Box::pin(
+                        self.destinations[name].requests(&event, &cache, fetched, &mut shown),
+                    )
+                    .await;
+                    shown.error = made.err().map(|failed| failed.failure.to_string());
+                    preview.destinations.push(shown);
+                }
+            }
+            preview.routes.push(RoutePreview {
+                is_owned: previewed.is_owned,
+                index: previewed.index,
+                to: previewed.route.to.clone(),
+                result,
+                reason,
+            });
+        }
+        let Received {
+            tenant,
+            source,
+            kind,
+            ..
+        } = event;
+        preview.is_skipped = self.index.matching(tenant, source, kind).next().is_none()
+            && self.index.skips_unmatched(None, tenant, source, kind);
+        Ok(preview)
+    }
+}
+
+impl PreviewedRoute {
+    async fn result(&self, event: &Received<'_>, cache: &InputCache) -> (&'static str, String) {
+        let route = &self.route;
+        for (name, pattern, value) in [
+            ("tenant", &route.tenant, event.tenant),
+            ("source", &route.source, event.source),
+            ("type", &route.kind, event.kind),
+        ] {
+            if !pattern.split(LIST_SEPARATOR).any(|one| fits(one, value)) {
+                let pattern = pattern.replace(LIST_SEPARATOR, "` or `");
+                return (
+                    "skipped",
+                    format!("the {name} `{value}` does not match `{pattern}`"),
+                );
+            }
+        }
+        if !route.fits_type(event.source, event.kind) {
+            return (
+                "skipped",
+                "only a type that starts with `hookgate.` matches notifications".into(),
+            );
+        }
+        let Some((filter, source)) = self.filter.as_ref().filter(|_| !route.to.is_empty()) else {
+            return ("matched", "the tenant, source and type match".into());
+        };
+        match any_passes(std::slice::from_ref(filter), event, cache).await {
+            Ok(true) => ("matched", format!("`{}` is true", source.trim())),
+            Ok(false) => ("filtered", format!("`{}` is false", source.trim())),
+            Err(failed) => ("failed", failed.failure.to_string()),
+        }
+    }
+}
+
+impl PreviewedDestination {
+    async fn requests(
+        &self,
+        event: &Received<'_>,
+        cache: &InputCache,
+        fetched: Option<&[u8]>,
+        shown: &mut DestinationPreview,
+    ) -> Result<(), FailedAttempt> {
+        if let Some(error) = &self.error {
+            return Err(Failure::unavailable(error).into());
+        }
+        let mut resource = None;
+        if let Some(refetch) = &self.reshaper.refetch {
+            let path = refetch.path.text(event, cache).await?;
+            shown.refetch = Some(if self.hides_refetch {
+                MASK.into()
+            } else {
+                refetch.api.call.origin() + &path
+            });
+            let Some(body) = fetched else { return Ok(()) };
+            resource = Some(Item {
+                body: body.into(),
+                content_type: Some("application/json".into()),
+                ..Item::default()
+            });
+        }
+        let (items, mut bytes) = (self.reshaper.transformed(event, resource).await?, 0);
+        shown.items = items.len();
+        for index in 0..items.len().min(MAX_REQUESTS) {
+            let (item, locate) = (items.event(event, index), |failed| {
+                items.locate(failed, index)
+            });
+            let rendered = self
+                .reshaper
+                .render(&items, &item, cache)
+                .await
+                .map_err(locate)?;
+            let request = self
+                .request(&rendered.event(&item), &rendered.head)
+                .await
+                .map_err(locate)?;
+            bytes += request.body.len();
+            shown.requests.push(request);
+            if bytes >= MAX_BYTES {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    async fn request(
+        &self,
+        event: &Received<'_>,
+        head: &TemplatedHead,
+    ) -> Result<RequestPreview, FailedAttempt> {
+        let Some(http) = &self.http else {
+            let headers = event
+                .headers()
+                .map(|(name, value)| (name.to_owned(), value.into_owned()))
+                .collect();
+            return Ok(RequestPreview {
+                headers,
+                body: event.body.to_vec(),
+                ..RequestPreview::default()
+            });
+        };
+        let request = http
+            .request(event, head)
+            .map_err(|reason| Failure::Permanent(format!("cannot build the request: {reason}")))?;
+        let (head, body) = request.into_parts();
+        let Ok(body) = body.collect().await;
+        let mut headers: Vec<_> = head
+            .headers
+            .iter()
+            .map(|(name, value)| {
+                (
+                    name.to_string(),
+                    String::from_utf8_lossy(value.as_bytes()).into_owned(),
+                )
+            })
+            .collect();
+        headers.retain(|(name, _)| !self.hidden_headers.contains(name));
+        headers.extend(
+            self.hidden_headers
+                .iter()
+                .map(|name| (name.clone(), MASK.into())),
+        );
+        let url = if self.hides_path {
+            format!("{}/{MASK}", http.origin())
+        } else {
+            head.uri.to_string()
+        };
+        Ok(RequestPreview {
+            method: head.method.to_string(),
+            url,
+            headers,
+            body: body.to_bytes().into(),
+        })
+    }
+}

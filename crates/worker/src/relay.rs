@@ -1,0 +1,297 @@
+//! The outbox relay, which publishes the rows of the `outbox` table at least once and in order within each key.
+//!
+//! The relay leases the first row of a key, sends it and deletes it. No transaction stays open while a row is sent. Any
+//! number of relays can run, because the lease of a crashed relay expires according to the database's clock. A row that
+//! fails permanently stays in the table and blocks the later rows of its key.
+
+mod failing;
+mod outbox;
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+pub(crate) use failing::FailingRows;
+use futures_util::future::join_all;
+use hookgate_delivery::backoff::Backoff;
+use hookgate_delivery::destination::{Destination, Destinations};
+use hookgate_delivery::failpoint;
+use hookgate_delivery::outcome::{FailedAttempt, Failure, ResponseCapture};
+use hookgate_delivery::processed::Horizon;
+use hookgate_delivery::retries::{NextStep, Retries, expiry_message};
+use hookgate_destinations::ConfiguredDestination;
+use hookgate_engine::limits::Limits;
+use hookgate_engine::prune;
+use hookgate_engine::telemetry::Telemetry;
+use hookgate_parking::any::AnyParking;
+use hookgate_process::admin::AdminAccess;
+use outbox::LeasedRow;
+pub(crate) use outbox::Outbox;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, timeout_at};
+use tokio_util::sync::CancellationToken;
+
+use crate::admin::{self, AdminRoutes};
+use crate::error::StartError;
+
+/// The released log target.
+const LOG_TARGET: &str = "hookgate_consumer::relay";
+
+/// Extra lease time, which is added twice: once to wait for the destination's limits, and once to commit the lease and
+/// delete the row.
+const SLACK: Duration = Duration::from_secs(3);
+
+/// The delay after a database failure, and the minimum interval between counts of the outbox.
+const REST: Duration = Duration::from_secs(5);
+
+/// The settings and state of an outbox relay.
+pub(crate) struct Relay {
+    pub outbox: Outbox,
+    /// The delay before polling again when there are no rows to send.
+    pub poll: Duration,
+    pub backoff: Backoff,
+    pub admin: SocketAddr,
+    pub access: AdminAccess,
+    pub destinations: Destinations<ConfiguredDestination>,
+    pub lanes: Vec<DestinationLimits>,
+    pub failing: FailingRows,
+    pub telemetry: Telemetry,
+    /// Cancelled to start shutdown. It interrupts waiting, but not attempts in progress.
+    pub stop: CancellationToken,
+}
+
+/// The concurrency limit and timeout for sending rows to one destination.
+pub(crate) struct DestinationLimits {
+    pub name: Arc<str>,
+    pub at_once: usize,
+    /// The timeout for one attempt.
+    pub timeout: Duration,
+}
+
+impl Relay {
+    /// Publishes rows until `stop` is cancelled, then drains. Calls `listens` with the admin listener's address.
+    pub async fn run(self, listens: impl FnOnce(SocketAddr)) -> Result<(), StartError> {
+        let listener = admin::listen(self.admin, listens).await?;
+        let (relay, mut tasks) = (Arc::new(self), JoinSet::new());
+        let served = Arc::clone(&relay);
+        tasks.spawn(admin::serve(listener, move |request| {
+            let relay = Arc::clone(&served);
+            async move {
+                let routes = AdminRoutes::<AnyParking> {
+                    stop: &relay.stop,
+                    telemetry: &relay.telemetry,
+                    destinations: admin::listed(&relay.destinations),
+                    parking: None,
+                    backlog: None,
+                    kept: None,
+                    source: "the database",
+                };
+                routes.answer(&relay.access, request).await
+            }
+        }));
+        tasks.spawn(Arc::clone(&relay).count());
+        tasks.spawn(Arc::clone(&relay).prune());
+        let too_late = async {
+            relay.stop.cancelled().await;
+            sleep(Limits::default().drain).await;
+        };
+        tokio::select! {
+            _ = join_all(relay.lanes.iter().map(|lane| relay.publish(lane))) => {}
+            () = too_late => tracing::warn!(target: LOG_TARGET, "the shutdown grace period expired: unfinished rows will be sent again"),
+        }
+        Ok(())
+    }
+
+    /// Publishes one destination's rows, visiting the keys round-robin in name order.
+    async fn publish(self: &Arc<Self>, lane: &DestinationLimits) {
+        let (mut tasks, mut after) = (JoinSet::new(), String::new());
+        while !self.stop.is_cancelled() {
+            while tasks.try_join_next().is_some() {}
+            let room = lane.at_once - tasks.len();
+            if room > 0 {
+                let taken = self
+                    .outbox
+                    .take(
+                        &lane.name,
+                        &after,
+                        room,
+                        lane.timeout + 2 * SLACK,
+                        self.backoff.most,
+                    )
+                    .await;
+                self.telemetry.pulled(taken.is_ok());
+                let Ok(rows) = taken.inspect_err(
+                    |error| tracing::warn!(target: LOG_TARGET, %error, "the outbox cannot be read"),
+                ) else {
+                    self.stop.run_until_cancelled(sleep(REST)).await;
+                    continue;
+                };
+                let last = rows
+                    .iter()
+                    .map(|row| &row.key)
+                    .max()
+                    .filter(|_| rows.len() == room);
+                let begins_anew = last.is_none() && !after.is_empty();
+                after = last.cloned().unwrap_or_default();
+                let latest = Instant::now() + SLACK;
+                for row in rows {
+                    tasks.spawn(Arc::clone(self).send(Arc::clone(&lane.name), row, latest));
+                }
+                if begins_anew {
+                    continue;
+                }
+            }
+            tokio::select! {
+                Some(_) = tasks.join_next() => {}
+                () = sleep(self.poll) => {}
+                () = self.stop.cancelled() => {}
+            }
+        }
+        while tasks.join_next().await.is_some() {}
+    }
+
+    /// Makes one attempt to send a leased row and records the result. If the attempt cannot start by `latest`, releases
+    /// the row instead.
+    async fn send(self: Arc<Self>, name: Arc<str>, row: LeasedRow, latest: Instant) {
+        let destination = &self.destinations[&*name];
+        let retries = self.failing.take(row.position);
+        let mut retries = retries.unwrap_or_else(|| Retries::new(&destination.breaker, false));
+        retries.counted = row.attempts;
+        let order = retries.probe_order(self.outbox.schema(), &row.key);
+        let turn = self
+            .stop
+            .run_until_cancelled(timeout_at(latest, destination.turn(order)))
+            .await;
+        // Check the time again. After the process was suspended, the permit can arrive before the expired timer fires.
+        let noted = match turn
+            .and_then(Result::ok)
+            .filter(|_| Instant::now() <= latest)
+        {
+            None => {
+                self.failing.keep(row.position, retries);
+                self.outbox.release(&row).await
+            }
+            Some(turn) => {
+                failpoint::here(failpoint::BEFORE_EFFECT);
+                let outcome = destination
+                    .attempt(
+                        &row.event(self.outbox.schema()),
+                        turn,
+                        &mut ResponseCapture::default(),
+                    )
+                    .await;
+                self.telemetry.attempted(&name, &outcome);
+                match outcome {
+                    Ok(()) => {
+                        failpoint::here(failpoint::AFTER_EFFECT);
+                        self.telemetry.event("done");
+                        self.outbox.delete(&row).await
+                    }
+                    Err(failed) => {
+                        self.fail((&name, destination), &row, retries, &failed)
+                            .await
+                    }
+                }
+            }
+        };
+        if let Err(error) = noted {
+            tracing::warn!(
+                target: LOG_TARGET,
+                %error,
+                position = row.position,
+                "an outbox row could not be updated: it will be sent again when its lease expires"
+            );
+        }
+    }
+
+    /// Records a failed attempt, and either schedules the row's next attempt or parks the row.
+    async fn fail(
+        &self,
+        (name, destination): (&str, &Destination<ConfiguredDestination>),
+        row: &LeasedRow,
+        mut retries: Retries,
+        failed: &FailedAttempt,
+    ) -> Result<(), Failure> {
+        let next = retries.record(failed, destination, &self.backoff);
+        let (position, key, attempts) = (row.position, &row.key, retries.counted);
+        let (mut error, mut wait) = (failed.failure.to_string(), None);
+        match next {
+            NextStep::Retry(delay) => {
+                wait = Some(delay);
+                self.failing.keep(position, retries);
+            }
+            NextStep::Park => {}
+            NextStep::Expire => {
+                self.telemetry.expired(name);
+                error = expiry_message(destination, &error);
+            }
+        }
+        if wait.is_none() {
+            self.telemetry.event("parked");
+            tracing::error!(
+                target: LOG_TARGET,
+                position,
+                key,
+                destination = name,
+                attempts,
+                error,
+                "a row of the outbox failed for good: its key is parked"
+            );
+        } else if matches!(failed.failure, Failure::Gone(_)) {
+            tracing::error!(
+                target: LOG_TARGET,
+                destination = name,
+                error,
+                "a destination is paused: its rows wait for `hookgate-worker destinations resume`"
+            );
+        } else {
+            tracing::warn!(
+                target: LOG_TARGET,
+                position,
+                destination = name,
+                attempts,
+                error,
+                "an attempt failed"
+            );
+        }
+        self.outbox.fail(row, attempts, &error, wait).await
+    }
+
+    /// Periodically updates the outbox metrics, and logs a warning about rows for unknown destinations.
+    async fn count(self: Arc<Self>) {
+        let mut told = Vec::new();
+        loop {
+            self.failing.forget_old();
+            let began = Instant::now();
+            let counted = self.outbox.backlogs().await;
+            if let Ok(backlogs) = counted.inspect_err(
+                |error| tracing::warn!(target: LOG_TARGET, %error, "the outbox cannot be counted"),
+            ) {
+                self.telemetry.outbox(self.destinations.keys(), &backlogs);
+                let mut foreign: Vec<_> = backlogs.into_keys().collect();
+                foreign.retain(|name| !self.destinations.contains_key(name));
+                for destination in foreign.iter().filter(|name| !told.contains(*name)) {
+                    tracing::warn!(
+                        target: LOG_TARGET,
+                        destination,
+                        "the outbox has rows for a destination that this relay does not have"
+                    );
+                }
+                told = foreign;
+            }
+            // Sleep longer after a slow count, so that counting a large outbox does not keep the database busy.
+            sleep((began.elapsed() * 20).clamp(REST, Duration::from_mins(1))).await;
+        }
+    }
+
+    /// Periodically deletes expired counters from `processed_events`. Each counter numbers an event's outbox rows, so
+    /// that every row gets its own idempotency key.
+    async fn prune(self: Arc<Self>) {
+        let counts: Vec<_> = self
+            .destinations
+            .keys()
+            .map(|name| self.outbox.counts(name))
+            .collect();
+        prune::again_and_again(|| prune::tables(&counts, &Horizon::ZERO)).await;
+    }
+}

@@ -1,0 +1,158 @@
+use hookgate_backends::postgres::Sql;
+use hookgate_postgres::testing::migrated;
+
+use super::*;
+
+const HOUR: Duration = Duration::from_hours(1);
+
+/// Inserts a row for each of the comma-separated idempotency keys. The first letter becomes the row's ordering key.
+async fn write(sql: &Sql, effects: &str) {
+    sql.ask(&format!(
+        "INSERT INTO hookgate.outbox (destination, key, effect, type, body)
+         SELECT 'mail', left(effect, 1), effect, 'sent', '' FROM unnest('{{{effects}}}'::text[]) effect"
+    ))
+    .await;
+}
+
+async fn take(
+    outbox: &Outbox,
+    after: &str,
+    most: usize,
+    lease: Duration,
+) -> (String, Vec<LeasedRow>) {
+    let mut rows = outbox.take("mail", after, most, lease, HOUR).await.unwrap();
+    rows.sort_by(|a, b| a.key.cmp(&b.key));
+    let effects: Vec<_> = rows.iter().map(|row| &*row.effect).collect();
+    (effects.join(" "), rows)
+}
+
+#[tokio::test]
+async fn only_first_rows_are_leased_and_an_old_lease_changes_nothing() {
+    let (sql, settings) = migrated().await;
+    let outbox = Outbox::new(settings);
+    write(&sql, "b1,a1,a2,c1,b2").await;
+    assert!(
+        outbox
+            .take("other", "", 9, HOUR, HOUR)
+            .await
+            .unwrap()
+            .is_empty()
+    );
+    let (effects, old) = take(&outbox, "a", 1, Duration::ZERO).await;
+    assert_eq!(effects, "b1");
+    let (effects, rows) = take(&outbox, "", 9, HOUR).await;
+    assert_eq!(effects, "a1 b1 c1");
+    outbox.release(&old[0]).await.unwrap();
+    outbox
+        .fail(&old[0], 1, "late", Some(Duration::ZERO))
+        .await
+        .unwrap();
+    assert_eq!(take(&outbox, "", 9, HOUR).await.0, "");
+    outbox.delete(&rows[0]).await.unwrap();
+    outbox.fail(&rows[1], 1, "no\0", None).await.unwrap();
+    outbox.release(&rows[2]).await.unwrap();
+    assert_eq!(take(&outbox, "", 9, HOUR).await.0, "a2 c1");
+    let Backlog { rows, parked, .. } = outbox.backlogs().await.unwrap()["mail"];
+    assert_eq!((rows, parked), (4, 1));
+}
+
+#[tokio::test]
+async fn a_row_that_commits_after_a_later_one_has_left_is_still_found() {
+    let (slow, settings) = migrated().await;
+    let quick = hookgate_backends::postgres::Postgres::shared()
+        .connect(&slow.name)
+        .await
+        .unwrap();
+    let outbox = Outbox::new(settings);
+    slow.ask("BEGIN").await;
+    write(&slow, "a1").await;
+    write(&quick, "a2").await;
+    let (effects, rows) = take(&outbox, "", 9, HOUR).await;
+    assert_eq!(effects, "a2");
+    outbox.delete(&rows[0]).await.unwrap();
+    slow.ask("COMMIT").await;
+    assert_eq!(take(&outbox, "", 9, HOUR).await.0, "a1");
+}
+
+#[tokio::test]
+async fn each_row_of_an_event_has_its_own_idempotency_key_for_a_role_that_may_only_insert() {
+    let (sql, _) = migrated().await;
+    let role = &sql.name;
+    write(&sql, "a1").await;
+    sql.ask(&format!(
+        "DELETE FROM hookgate.outbox; CREATE ROLE {role}; GRANT USAGE ON SCHEMA hookgate TO {role};
+         GRANT INSERT ON hookgate.outbox TO {role}; SET ROLE {role};
+         INSERT INTO hookgate.outbox (destination, key, type, body) VALUES ('mail', 'a', 'sent', '')"
+    ))
+    .await;
+    write(&sql, "a1,a2,a1").await;
+    let effects = "RESET ROLE; SELECT regexp_replace(effect, '^[0-9a-f-]{36}$', 'random') FROM hookgate.outbox ORDER BY position";
+    assert_eq!(sql.ask(effects).await, "random\na1#2\na2\na1#3");
+}
+
+#[tokio::test]
+async fn a_row_past_a_limit_is_refused_with_that_limit() {
+    let (sql, _) = migrated().await;
+    write(&sql, "a1").await;
+    for (change, limit) in [
+        ("key = ''", "key_of_1_to_1024_bytes"),
+        ("key = repeat('k', 1025)", "key_of_1_to_1024_bytes"),
+        ("effect = repeat('e', 2049)", "effect_of_1_to_2048_bytes"),
+        ("type = ''", "type_of_1_to_1024_bytes"),
+        (
+            "content_type = repeat('c', 1025)",
+            "content_type_of_at_most_1024",
+        ),
+        (
+            "traceparent = repeat('t', 1025)",
+            "traceparent_of_at_most_1024",
+        ),
+        (
+            "body = repeat('b', 1048577)::bytea",
+            "body_of_at_most_1_mib",
+        ),
+    ] {
+        let change = format!("UPDATE hookgate.outbox SET {change}");
+        let refused = Failure::from(sql.client.batch_execute(&change).await.unwrap_err());
+        assert!(
+            !refused.may_pass() && refused.to_string().contains(limit),
+            "{limit}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn the_rows_behind_a_first_one_are_not_read() {
+    let (sql, settings) = migrated().await;
+    sql.ask(
+        "INSERT INTO hookgate.outbox (destination, key, type, body)
+         SELECT 'mail', 'k' || n % 3, 'sent', '' FROM generate_series(1, 30000) n; ANALYZE hookgate.outbox",
+    )
+    .await;
+    let take = Outbox::new(settings).0.sql(TAKE);
+    let plan = sql
+        .ask(&format!(
+            "PREPARE take (text, text, bigint, float8, float8) AS {take}; EXPLAIN (ANALYZE, BUFFERS) EXECUTE take('mail', '', 32, 1, 660)"
+        ))
+        .await;
+    let pages = plan
+        .split("shared hit=")
+        .nth(1)
+        .unwrap()
+        .split_whitespace()
+        .next();
+    assert!(pages.unwrap().parse::<u32>().unwrap() < 150, "{plan}");
+}
+
+#[tokio::test]
+async fn rows_from_before_the_clock_was_set_back_are_leased_once() {
+    let (sql, settings) = migrated().await;
+    let outbox = Outbox::new(settings);
+    write(&sql, "a1,b1").await;
+    let (_, rows) = take(&outbox, "", 9, HOUR).await;
+    outbox.fail(&rows[1], 1, "parked", None).await.unwrap();
+    write(&sql, "a2,c1").await;
+    sql.ask("UPDATE hookgate.outbox SET created_at = created_at + interval '1 day', due_at = due_at + interval '1 day'").await;
+    assert_eq!(take(&outbox, "", 9, HOUR).await.0, "a1 c1");
+    assert_eq!(take(&outbox, "", 9, HOUR).await.0, "");
+}
