@@ -1,5 +1,7 @@
 //! Runs the real gateway binary on free ports, and inspects its queue through the admin listener.
 
+mod expect;
+
 use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::net::SocketAddr;

@@ -16,6 +16,8 @@ use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 
+use crate::poll::until;
+
 /// A request that a mock server has received.
 #[derive(Debug, Clone)]
 pub struct RecordedRequest {
@@ -55,6 +57,13 @@ impl<T: Clone + Send + 'static> MockServer<T> {
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .clone()
+    }
+
+    /// Waits until at least `count` requests have arrived, and returns all of them.
+    pub async fn until_requests(&self, count: usize) -> Vec<T> {
+        let have_arrived = async || self.requests().len() >= count;
+        until(&format!("{count} requests arrive"), have_arrived).await;
+        self.requests()
     }
 
     /// Calls `serve` for each connection, with a function that records a request.

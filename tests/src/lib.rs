@@ -1,11 +1,21 @@
-//! Shared support for the end-to-end tests and the `demo` and `story` programs: a handle for running and killing the
-//! real binary, a simulated provider that signs, delivers and retries, and configurations built from published example
-//! signatures.
+//! The test kit that the end-to-end tests and the `demo` and `story` programs share. It configures, runs and kills the
+//! real binaries, and simulates providers and destinations.
 //!
-//! This crate uses only the gateway's external interfaces: its command line, its configuration and HTTP.
+//! The kit uses only the gateway's external interfaces: its command line, its configuration and HTTP. Functions that
+//! return no `Result` are for tests, and panic if they fail.
 
+#![allow(
+    clippy::missing_panics_doc,
+    reason = "a panic is how the kit fails a test"
+)]
+
+pub mod admin;
+pub mod assert;
+pub mod cli;
+pub mod files;
 pub mod gateway;
 pub mod http_server;
+pub mod poll;
 pub mod provider;
 pub mod published;
 pub mod raw;

@@ -26,6 +26,25 @@ pub struct Signed {
 }
 
 impl Signed {
+    /// Builds a GET request to `source`, which is given as `tenant/source`.
+    pub fn get(source: &str, headers: &[(&str, &str)]) -> Self {
+        Self {
+            method: "GET".into(),
+            ..Self::post(source, headers, "")
+        }
+    }
+
+    /// Builds a request to the management API from a line such as `GET tenants`.
+    pub fn api(token: &str, line: &str, body: impl Into<Bytes>) -> Self {
+        let (method, path) = line.split_once(' ').expect("a method and a path");
+        Self {
+            method: method.into(),
+            target: format!("/api/v1/{path}"),
+            headers: vec![("authorization".into(), format!("Bearer {token}"))],
+            body: body.into(),
+        }
+    }
+
     /// Builds a POST request to `source`, which is given as `tenant/source`.
     pub fn post(source: &str, headers: &[(&str, &str)], body: impl Into<Bytes>) -> Self {
         let own = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
@@ -85,6 +104,17 @@ impl Connection {
             self.open = None;
         }
         answer
+    }
+
+    /// Sends a request that must get a response.
+    pub async fn send(&mut self, request: &Signed) -> Answer {
+        self.deliver(request).await.expect("a response")
+    }
+
+    /// Sends a request and asserts the status of its response.
+    pub async fn assert_status(&mut self, request: &Signed, status: u16) {
+        let response = self.send(request).await;
+        assert_eq!(response.status, status, "{request:?}: {response:?}");
     }
 
     async fn attempt(&mut self, signed: &Signed) -> io::Result<Answer> {

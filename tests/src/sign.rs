@@ -18,6 +18,11 @@ pub fn now() -> u64 {
         .map_or(0, |now| now.as_secs())
 }
 
+/// Returns [`now`] as text.
+pub fn timestamp() -> String {
+    now().to_string()
+}
+
 /// Returns the HMAC-SHA256 of the concatenated `pieces`, in hexadecimal.
 pub fn hmac_sha256_hex(secret: &str, pieces: &[&[u8]]) -> String {
     HEXLOWER.encode(&hmac_sha256(secret.as_bytes(), pieces))
@@ -30,12 +35,17 @@ pub fn hmac_sha256_base64(secret: &[u8], pieces: &[&[u8]]) -> String {
 
 /// Returns the HMAC-SHA1 of the concatenated `pieces` in base64, as Twilio uses it.
 pub fn hmac_sha1_base64(secret: &[u8], pieces: &[&[u8]]) -> String {
-    BASE64.encode(&mac(hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY, secret, pieces))
+    BASE64.encode(&hmac_sha1(secret, pieces))
 }
 
 /// Returns the HMAC-SHA256 of the concatenated `pieces`.
 pub fn hmac_sha256(secret: &[u8], pieces: &[&[u8]]) -> Vec<u8> {
     mac(hmac::HMAC_SHA256, secret, pieces)
+}
+
+/// Returns the HMAC-SHA1 of the concatenated `pieces`.
+pub fn hmac_sha1(secret: &[u8], pieces: &[&[u8]]) -> Vec<u8> {
+    mac(hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY, secret, pieces)
 }
 
 fn mac(algorithm: hmac::Algorithm, secret: &[u8], pieces: &[&[u8]]) -> Vec<u8> {

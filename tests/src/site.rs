@@ -1,14 +1,18 @@
-//! Builds a gateway's configuration and secret files in a temporary directory.
+//! A temporary directory with a configuration and its secrets, in which a test runs `hookgate` or `hookgate-worker`.
 
 use std::fmt::Write as _;
 use std::fs;
-use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
+use serde_json::Value;
 use tempfile::TempDir;
+use tokio::process::Command;
 
-use crate::gateway::{self, Gateway, StartError};
+use crate::assert::assert_contains;
+use crate::gateway::{self, Gateway};
+use crate::poll::until;
+use crate::{cli, files, worker};
 
 /// The tenant that all sources of a [`Site`] belong to.
 pub const TENANT: &str = "acme";
@@ -18,27 +22,46 @@ pub const TENANT: &str = "acme";
 pub struct Site {
     directory: Arc<TempDir>,
     config: String,
+    is_worker: bool,
+    environment: Vec<(String, String)>,
 }
 
 impl Site {
     /// Creates a site whose configuration starts with `head`, with an empty `plugins` directory.
-    pub fn new(head: &str) -> io::Result<Self> {
-        let directory = tempfile::tempdir()?;
-        fs::create_dir(directory.path().join("plugins"))?;
-        Ok(Self {
+    pub fn new(head: &str) -> Self {
+        let mut site = Self::for_gateway(tempfile::tempdir().expect("a directory"), &[]);
+        fs::create_dir(site.path().join("plugins")).expect("a directory");
+        site.config.push_str(head);
+        site
+    }
+
+    /// Creates a site that runs `hookgate` in `directory`, with additional environment variables.
+    pub fn for_gateway(directory: TempDir, environment: &[(&str, &str)]) -> Self {
+        let own = |&(name, value): &(&str, &str)| (name.to_owned(), value.to_owned());
+        Self {
             directory: Arc::new(directory),
-            config: head.to_owned(),
-        })
+            config: String::new(),
+            is_worker: false,
+            environment: environment.iter().map(own).collect(),
+        }
+    }
+
+    /// Like [`Self::for_gateway`], for `hookgate-worker`.
+    pub fn for_worker(directory: TempDir, environment: &[(&str, &str)]) -> Self {
+        let mut site = Self::for_gateway(directory, environment);
+        site.is_worker = true;
+        site
     }
 
     /// Adds a source with additional configuration lines, and writes its secrets to files.
+    #[must_use]
     pub fn source(
         mut self,
         name: &str,
         plugin: &str,
         secrets: &[(&str, &[u8])],
         lines: &str,
-    ) -> io::Result<Self> {
+    ) -> Self {
         let _ = write!(
             self.config,
             "\n[tenants.{TENANT}.sources.{name}]\nplugin = \"{plugin}\"\n"
@@ -50,14 +73,14 @@ impl Site {
             let own = secrets.iter().filter(|(name, _)| *name == section);
             for (n, (_, value)) in own.enumerate() {
                 let file = format!("{name}.{section}.{n}.key");
-                fs::write(self.path().join(&file), value)?;
+                fs::write(self.path().join(&file), value).expect("a file");
                 files.push(format!("\"file:{file}\""));
             }
             let _ = writeln!(self.config, "secrets.{section} = [{}]", files.join(", "));
         }
         self.config += lines;
         self.config.push('\n');
-        Ok(self)
+        self
     }
 
     /// Returns the site's directory.
@@ -71,36 +94,96 @@ impl Site {
     }
 
     /// Replaces the configuration file by renaming a new file over it, as editors do.
-    pub fn rewrite(&self, config: &str) -> io::Result<()> {
+    pub fn rewrite(&self, config: &str) {
         let new = self.path().join("hookgate.toml.new");
-        fs::write(&new, config)?;
-        fs::rename(new, self.path().join("hookgate.toml"))
+        fs::write(&new, config).expect("a file");
+        fs::rename(new, self.path().join("hookgate.toml")).expect("a file");
     }
 
-    /// Runs `hookgate check --offline`. Returns whether it succeeded, and its output.
-    pub async fn check(&self) -> io::Result<(bool, String)> {
-        self.rewrite(&self.config)?;
-        let mut command = gateway::command(self.path());
-        let output = command.args(["check", "--offline"]).output().await?;
-        let said = [output.stdout, output.stderr].concat();
-        let said = String::from_utf8_lossy(&said).into_owned();
-        Ok((output.status.success(), said))
+    /// Returns the text of a file.
+    #[track_caller]
+    pub fn read(&self, file: &str) -> String {
+        fs::read_to_string(self.path().join(file)).expect(file)
     }
 
-    /// Starts a gateway with this configuration.
-    pub async fn start(&self) -> Result<Gateway, StartError> {
-        let run = |source| StartError::Run {
-            path: gateway::built("hookgate"),
-            source,
+    /// Writes a file.
+    #[track_caller]
+    pub fn write(&self, file: &str, content: impl AsRef<[u8]>) {
+        fs::write(self.path().join(file), content).expect(file);
+    }
+
+    /// Replaces `from`, which the configuration file must contain, with `to`.
+    #[track_caller]
+    pub fn edit(&self, from: &str, to: &str) {
+        let name = if self.is_worker { "worker" } else { "hookgate" };
+        files::edit(&self.path().join(format!("{name}.toml")), from, to);
+    }
+
+    /// Returns a command that runs the site's program. Spaces separate the arguments.
+    pub fn command(&self, arguments: &str) -> Command {
+        let mut command = if self.is_worker {
+            worker::command(self.path())
+        } else {
+            gateway::command(self.path())
         };
-        self.rewrite(&self.config).map_err(run)?;
-        let mut gateway = Gateway::start(self.path(), &[]).await?;
-        gateway.directory = Some(Arc::clone(&self.directory));
-        Ok(gateway)
+        command.args(arguments.split(' '));
+        command.envs(self.environment.clone());
+        command
     }
 
-    /// Returns the gateway's log so far.
-    pub fn log(&self) -> io::Result<String> {
-        fs::read_to_string(self.path().join("log"))
+    /// Runs a command that must exit with `code`, and returns all of its output.
+    pub async fn run(&self, arguments: &str, code: i32) -> String {
+        cli::expect(&mut self.command(arguments), code).await.text()
+    }
+
+    /// Asserts that a command exits with `code` and prints `text`.
+    pub async fn expect(&self, arguments: &str, code: i32, text: &str) {
+        assert_contains(&self.run(arguments, code).await, text);
+    }
+
+    /// Runs a command with `--json`, and parses its standard output. The command must succeed.
+    pub async fn json(&self, arguments: &str) -> Value {
+        let output = cli::expect(self.command(arguments).arg("--json"), 0).await;
+        serde_json::from_str(&output.stdout).expect("JSON")
+    }
+
+    /// Runs `hookgate check --offline` on the configuration built so far. Returns whether it succeeded, and its output.
+    pub async fn check(&self) -> (bool, String) {
+        self.rewrite(&self.config);
+        let output = cli::run(&mut self.command("check --offline")).await;
+        (output.code == Some(0), output.text())
+    }
+
+    /// Starts a gateway with the configuration built so far, or with the existing file if none was built.
+    pub async fn serve(&self) -> Gateway {
+        if !self.config.is_empty() {
+            self.rewrite(&self.config);
+        }
+        let mut gateway = Gateway::launch(self.command("serve"), self.path()).await;
+        gateway.directory = Some(Arc::clone(&self.directory));
+        gateway
+    }
+
+    /// Returns the program's log so far.
+    pub fn log(&self) -> String {
+        let file = if self.is_worker { "worker.log" } else { "log" };
+        fs::read_to_string(self.path().join(file)).unwrap_or_default()
+    }
+
+    /// Waits until the log contains `text`.
+    pub async fn logs(&self, text: &str) {
+        until(text, async || self.log().contains(text)).await;
+    }
+}
+
+impl Drop for Site {
+    #[allow(clippy::print_stderr, reason = "the log of a test that fails")]
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            let log = self.log();
+            let lines: Vec<_> = log.lines().collect();
+            let last = &lines[lines.len().saturating_sub(20)..];
+            eprintln!("the end of the log:\n{}", last.join("\n"));
+        }
     }
 }

@@ -24,6 +24,7 @@ use tokio::process::{Child, Command};
 use tokio::time::timeout;
 
 use crate::gateway::{built, without_proxies};
+use crate::poll::until;
 
 /// The startup timeout. It is generous so that a busy machine does not fail a test.
 const START: Duration = Duration::from_mins(1);
@@ -85,6 +86,22 @@ impl Worker {
         let said = || io::Error::other(format!("the worker did not start: {line:?}"));
         let admin = admin.ok_or_else(said)?;
         Ok(Self { child, admin })
+    }
+
+    /// Returns a page of the admin listener.
+    pub async fn page(&self, path: &str) -> String {
+        crate::admin::get(self.admin, path).await.1
+    }
+
+    /// Waits until a page of the admin listener contains `text`.
+    pub async fn until_page(&self, path: &str, text: &str) {
+        until(text, async || self.page(path).await.contains(text)).await;
+    }
+
+    /// Sends SIGTERM and asserts that the worker exits successfully.
+    pub async fn stop(self) {
+        let status = self.terminate().await.expect("an exit status");
+        assert!(status.success(), "{status}");
     }
 
     /// Kills the worker with SIGKILL, so that it cannot clean up.
@@ -243,6 +260,12 @@ impl Destination {
     /// Returns the number of accepted requests, including duplicates.
     pub fn calls(&self) -> usize {
         self.reached().calls.len()
+    }
+
+    /// Waits until at least `count` requests have been accepted.
+    pub async fn until_calls(&self, count: usize) {
+        let description = format!("the destination accepts {count} requests");
+        until(&description, async || self.calls() >= count).await;
     }
 
     /// Returns the event of each accepted request in order, including duplicates.

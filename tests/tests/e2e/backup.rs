@@ -7,13 +7,17 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use hookgate::http::client;
+use hookgate_tests::assert::assert_contains;
+use hookgate_tests::cli;
+use hookgate_tests::files;
 use hookgate_tests::gateway::{self, Gateway, provider_id};
 use hookgate_tests::http_server::MockServer;
+use hookgate_tests::poll::until;
 use hookgate_tests::provider::{Answer, Connection};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::world::{self, until};
+use crate::world;
 
 const SECRET: &str = "the secret of the backup tests";
 const TOKEN: &str = "0123456789abcdef0123456789abcdef";
@@ -48,8 +52,8 @@ impl Machine {
             world::orders("acme", "orders", "ORDERS_SECRET"),
             application.address
         );
-        let directory = world::directory();
-        world::configure(directory.path(), &config).expect("a configuration");
+
+        let directory = world::configured(&config);
         Self {
             directory,
             application,
@@ -61,18 +65,14 @@ impl Machine {
     }
 
     async fn start(&self) -> Gateway {
-        let started = Gateway::start(self.directory.path(), &ENVIRONMENT).await;
-        started.unwrap_or_else(|error| panic!("no start: {error}"))
+        Gateway::serve(self.directory.path(), &ENVIRONMENT).await
     }
 
     /// Runs `hookgate backup`, checks its exit code and returns its output.
     async fn backup(&self, arguments: &[&str], code: i32) -> String {
         let mut command = gateway::command(self.directory.path());
         command.arg("backup").args(arguments).envs(ENVIRONMENT);
-        let output = command.output().await.expect("the command runs");
-        let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-        assert_eq!(output.status.code(), Some(code), "{text}");
-        text
+        cli::expect(&mut command, code).await.text()
     }
 
     /// Moves the stores of the backup in `copy` to a new machine, and starts a gateway there.
@@ -89,34 +89,22 @@ impl Machine {
 
     /// Returns the contents of all files of both stores.
     fn files(&self) -> BTreeMap<PathBuf, Vec<u8>> {
-        let mut files = BTreeMap::new();
-        let mut directories = vec![self.path("data"), self.path("parking")];
-        while let Some(directory) = directories.pop() {
-            for entry in fs::read_dir(directory).expect("a directory") {
-                let path = entry.expect("an entry").path();
-                if path.is_dir() {
-                    directories.push(path);
-                } else {
-                    files.insert(path.clone(), fs::read(path).expect("a file"));
-                }
-            }
-        }
-        files
+        let mut contents = files::contents(&self.path("data"));
+        contents.extend(files::contents(&self.path("parking")));
+        contents
     }
 }
 
 async fn send(gateway: &Gateway, id: &str, customer: &str) -> Answer {
     let signed = world::order("acme/orders", SECRET, id, customer, &"x".repeat(4000));
-    let answer = Connection::to(gateway.ingress).deliver(&signed).await;
-    let answer = answer.expect("a response");
+    let answer = gateway.send(&signed).await;
     assert!(answer.is_promise(), "{answer:?}");
     answer
 }
 
 async fn until_two_are_parked(gateway: &Gateway) {
     until("two events are parked", async || {
-        let response = client::get(gateway.admin, "/status").await;
-        let status: Value = serde_json::from_slice(&response.expect("a status").1).expect("JSON");
+        let status = gateway.json("/status").await;
         status["worker"]["parked"]["events"] == 2
     })
     .await;
@@ -130,7 +118,7 @@ async fn park_two(gateway: &Gateway) {
 }
 
 async fn queued(gateway: &Gateway) -> BTreeSet<String> {
-    let events = gateway.events().await.expect("the queue is readable");
+    let events = gateway.queued().await;
     let ids = events.iter().map(|event| provider_id(&event["attributes"]));
     ids.collect()
 }
@@ -168,10 +156,7 @@ async fn a_backup_under_load_has_every_undelivered_event_and_every_claim() {
     };
     let ((before, output), (), (), ()) =
         tokio::join!(backup, load("held"), load("anna"), load("ben"));
-    assert!(
-        output.contains("2 waiting or parked events, 1 key"),
-        "{output}"
-    );
+    assert_contains(&output, "2 waiting or parked events, 1 key");
     assert_eq!(mode(&machine.path("copy")), 0o700);
     let sent = gateway.metric("hookgate_backups_total{result=\"sent\"}");
     assert_eq!(sent.await.expect("a metric"), 1);
@@ -191,7 +176,7 @@ async fn a_stopped_gateway_is_backed_up_without_changing_its_files() {
     let machine = Machine::new("").await;
     let gateway = machine.start().await;
     park_two(&gateway).await;
-    assert!(gateway.terminate().await.expect("an exit").success());
+    gateway.stop().await;
     let before = machine.files();
     machine.backup(&["copy"], 0).await;
     assert!(machine.files().eq(&before), "the files have changed");
@@ -221,7 +206,7 @@ async fn a_directory_that_is_not_empty_is_rejected_and_left_as_it_is() {
     fs::create_dir(machine.path("copy")).expect("a directory");
     fs::write(machine.path("copy/notes"), "mine").expect("a file");
     let output = machine.backup(&["copy"], 1).await;
-    assert!(output.contains("copy is not empty"), "{output}");
+    assert_contains(&output, "copy is not empty");
     let entries = fs::read_dir(machine.path("copy")).expect("the directory");
     assert_eq!(entries.count(), 1);
 }
@@ -230,7 +215,7 @@ async fn a_directory_that_is_not_empty_is_rejected_and_left_as_it_is() {
 async fn without_embedded_data_the_command_says_so_and_creates_nothing() {
     let machine = Machine::new("").await;
     let output = machine.backup(&["copy"], 1).await;
-    assert!(output.contains("there is no embedded data"), "{output}");
+    assert_contains(&output, "there is no embedded data");
     for name in ["copy", "data", "parking"] {
         assert!(!machine.path(name).exists(), "{name}");
     }
@@ -242,7 +227,7 @@ async fn a_backup_needs_the_admin_token() {
     let gateway = machine.start().await;
     let admin = gateway.admin.to_string();
     let output = machine.backup(&["copy", "--admin", &admin], 1).await;
-    assert!(output.contains("401"), "{output}");
+    assert_contains(&output, "401");
     assert!(!machine.path("copy").exists());
     let token = "--admin-token=env:ADMIN_TOKEN";
     machine.backup(&["copy", "--admin", &admin, token], 0).await;
@@ -258,14 +243,13 @@ async fn a_parking_file_that_another_process_holds_is_never_left_out() {
     command
         .args(["serve", "--role", "gateway"])
         .envs(ENVIRONMENT);
-    let gateway = Gateway::spawn(command, machine.directory.path()).await;
-    let gateway = gateway.expect("a gateway");
+    let gateway = Gateway::launch(command, machine.directory.path()).await;
     let output = machine.backup(&["unlocked"], 0).await;
-    assert!(output.contains("0 waiting or parked events"), "{output}");
+    assert_contains(&output, "0 waiting or parked events");
 
     let _held = redb::Database::open(machine.path("parking/parking.redb")).expect("the file");
     let output = machine.backup(&["copy"], 1).await;
-    assert!(output.contains("is open in another process"), "{output}");
+    assert_contains(&output, "is open in another process");
     until("the abandoned backup has ended", async || {
         let mut ended = 0;
         for result in ["sent", "failed"] {
@@ -277,6 +261,6 @@ async fn a_parking_file_that_another_process_holds_is_never_left_out() {
     .await;
     let admin = gateway.admin.to_string();
     let output = machine.backup(&["copy", "--admin", &admin], 1).await;
-    assert!(output.contains("would be incomplete"), "{output}");
+    assert_contains(&output, "would be incomplete");
     assert!(!machine.path("copy").exists());
 }

@@ -1,13 +1,9 @@
 //! Tests compressed bodies and multipart forms, which are parsed before the signature is verified. An invalid body must
 //! get a fixed error message, be counted in the metrics, and use few resources.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "what helps a test fails as loudly as the test"
-)]
-
 use std::io::Write as _;
 
+use hookgate_tests::poll::until;
 use hookgate_tests::provider::{Connection, Signed};
 use hookgate_tests::site::Site;
 
@@ -25,9 +21,8 @@ const UNSIGNED: Refusal = (401, "signature missing", "missing-signature");
 const TOO_LARGE: Refusal = (413, "too large", "too-costly");
 
 fn site(plugin: &str, lines: &str) -> Site {
-    let site = Site::new(&world::head()).unwrap();
+    let site = Site::new(&world::head());
     site.source("s", plugin, &[("secret", KEY.as_bytes())], lines)
-        .unwrap()
 }
 
 /// Sends a body to a new gateway. Asserts that the gateway rejects it as expected, logs the given text, and stays
@@ -40,13 +35,9 @@ async fn refuses(
     logged: &str,
 ) {
     let (site, (status, text, reason)) = (site(plugin, ""), refusal);
-    let gateway = site.start().await.unwrap();
+    let gateway = site.serve().await;
     let before = gateway.peak_memory().unwrap();
-    let mut to = Connection::to(gateway.ingress);
-    let answer = to
-        .deliver(&Signed::post("acme/s", headers, body))
-        .await
-        .unwrap();
+    let answer = gateway.send(&Signed::post("acme/s", headers, body)).await;
     assert_eq!(
         (answer.status, answer.body),
         (status, format!(r#"{{"error":"{text}"}}"#).into()),
@@ -56,8 +47,8 @@ async fn refuses(
     assert!(grown < 64 << 20, "{plugin}: {grown} bytes more");
     let counter =
         format!(r#"hookgate_rejected_total{{tenant="acme",source="s",reason="{reason}"}}"#);
-    assert_eq!(gateway.metric(&counter).await.unwrap(), 1);
-    world::until(logged, async || site.log().unwrap().contains(logged)).await;
+    gateway.assert_metric(&counter, 1).await;
+    until(logged, async || site.log().contains(logged)).await;
 }
 
 fn part(value: &str) -> String {
@@ -201,16 +192,16 @@ async fn encodings_that_contradict_each_other_or_the_body_are_malformed() {
 #[tokio::test]
 async fn a_token_in_a_compressed_body_does_not_reach_the_queue() {
     let site = site("token", "options.token = \"json:/key|header:X-Key\"");
-    let gateway = site.start().await.unwrap();
+    let gateway = site.serve().await;
     let (mut to, body) = (
         Connection::to(gateway.ingress),
         format!(r#"{{"key":"{KEY}"}}"#),
     );
     for body in [&body, "{}"] {
         let post = Signed::post("acme/s", &[GZIP, ("X-Key", KEY)], gzip(body.as_bytes()));
-        assert_eq!(to.deliver(&post).await.unwrap().status, 202);
+        to.assert_status(&post, 202).await;
     }
-    let [with, without] = &gateway.events().await.unwrap()[..] else {
+    let [with, without] = &gateway.queued().await[..] else {
         panic!("not two messages");
     };
     assert_eq!(with["body"], body.replace(KEY, &"*".repeat(KEY.len())));

@@ -1,37 +1,34 @@
 //! Tests Kafka and SQS destinations through `hookgate serve`.
 
-#![allow(clippy::unwrap_used, reason = "a failed helper must fail its test")]
-
 use std::path::Path;
 
 use hookgate_backends::aws::Aws;
 use hookgate_backends::kafka::{Kafka, PASSWORD, TOPIC, USER};
+use hookgate_tests::assert::assert_contains;
 use hookgate_tests::gateway::{self, Gateway};
+use hookgate_tests::poll::until;
 use hookgate_tests::provider::Connection;
 use serde_json::{Value, json};
 
 use crate::remote::site::stand_in;
-use crate::world::{self, until};
+use crate::world;
 
 const SECRET: &str = "a secret of the provider";
 const ENVIRONMENT: [(&str, &str); 2] = [("SECRET", SECRET), ("KAFKA_PASSWORD", PASSWORD)];
 
 fn site(sections: &str) -> tempfile::TempDir {
-    let directory = world::directory();
     let config = format!(
         "{}{}[retry]\nattempts = 2\nfirst = '10ms'\nmost = '50ms'\n{sections}",
         world::head(),
         world::orders("acme", "orders", "SECRET")
     );
-    world::configure(directory.path(), &config).unwrap();
-    directory
+    world::configured(&config)
 }
 
 /// Sends an order whose ordering key is the first letter of its id.
 async fn send(gateway: &Gateway, id: &str, note: &str) {
     let order = world::order("acme/orders", SECRET, id, &id[..1], note);
-    let response = Connection::to(gateway.ingress).deliver(&order).await;
-    assert_eq!(response.unwrap().status, 202);
+    gateway.assert_status(&order, 202).await;
 }
 
 /// Waits until a destination has had at least `count` attempts with this result.
@@ -62,7 +59,7 @@ async fn kafka_gets_cloudevents_in_order_after_an_outage_and_a_rejection_stops_o
         certificate = kafka.certificate().display(),
     ));
     kafka.control("down 1 2 3").unwrap();
-    let gateway = Gateway::start(site.path(), &ENVIRONMENT).await.unwrap();
+    let gateway = Gateway::serve(site.path(), &ENVIRONMENT).await;
     send(&gateway, "a1", "").await;
     send(&gateway, "a2", "").await;
     attempts(&gateway, "stream", "transient", 4).await;
@@ -88,7 +85,7 @@ async fn kafka_gets_cloudevents_in_order_after_an_outage_and_a_rejection_stops_o
             ",ce_subject=a,",
             ",idempotency-key=",
         ] {
-            assert!(record.contains(header), "{record}");
+            assert_contains(&record, header);
         }
     }
     assert!(!log(site.path()).contains(PASSWORD));
@@ -160,7 +157,7 @@ async fn two_destinations_wait_for_a_missing_queue_and_each_sends_its_own_messag
         ("AWS_REGION", "us-east-1"),
         ("AWS_EC2_METADATA_DISABLED", "true"),
     ];
-    let gateway = Gateway::start(site.path(), &environment).await.unwrap();
+    let gateway = Gateway::serve(site.path(), &environment).await;
     send(&gateway, "a1", "").await;
     attempts(&gateway, "one", "transient", 4).await;
     let queue = json!({ "QueueName": "ledger.fifo", "Attributes": { "FifoQueue": "true" } });

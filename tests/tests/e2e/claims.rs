@@ -1,12 +1,15 @@
 //! Tests `hookgate claims` against a gateway with the embedded store.
 
+use hookgate_tests::assert::assert_contains;
+use hookgate_tests::cli;
 use hookgate_tests::gateway::{self, Gateway};
+use hookgate_tests::poll::DEADLINE;
 use hookgate_tests::provider::Connection;
 use hookgate_tests::sign;
 use tempfile::TempDir;
 use tokio::time::timeout;
 
-use crate::world::{self, DEADLINE};
+use crate::world;
 
 const SECRET: &str = "a secret that only this test knows";
 
@@ -18,11 +21,9 @@ struct GithubGateway {
 
 impl GithubGateway {
     async fn start() -> Self {
-        let directory = world::directory();
         let config = world::head() + &world::github("acme", "SECRET");
-        world::configure(directory.path(), &config).expect("a configuration");
-        let gateway = Gateway::start(directory.path(), &[("SECRET", SECRET)]).await;
-        let gateway = gateway.unwrap_or_else(|error| panic!("no start: {error}"));
+        let directory = world::configured(&config);
+        let gateway = Gateway::serve(directory.path(), &[("SECRET", SECRET)]).await;
         // The command reads the admin listener's port from its configuration.
         let admin = format!("[admin]\nlisten = \"{}\"", gateway.admin);
         let config = config.replace("[admin]\nlisten = \"127.0.0.1:0\"", &admin);
@@ -32,8 +33,7 @@ impl GithubGateway {
 
     async fn accept(&self, id: &str, body: &str) {
         let delivery = sign::github("acme/github", SECRET, id, body);
-        let mut connection = Connection::to(self.gateway.ingress);
-        let answer = connection.deliver(&delivery).await.expect("an answer");
+        let answer = self.gateway.send(&delivery).await;
         assert_eq!(answer.status, 202, "{id}");
     }
 
@@ -42,14 +42,8 @@ impl GithubGateway {
         let mut command = gateway::command(self.directory.path());
         command.arg("claims").args(arguments).env("SECRET", SECRET);
         command.args(["--config", "command.toml"]);
-        let output = timeout(DEADLINE, command.output()).await;
-        let output = output.expect("the command ends").expect("it runs");
-        let text = |bytes| String::from_utf8(bytes).expect("text");
-        (
-            output.status.code(),
-            text(output.stdout),
-            text(output.stderr),
-        )
+        let output = cli::run_within(DEADLINE, &mut command).await;
+        (output.code, output.stdout, output.stderr)
     }
 }
 
@@ -59,9 +53,9 @@ async fn a_claim_is_found_by_the_delivery_id_of_github() {
     rig.accept("d-1", r#"{"n":1}"#).await;
     let (code, out, err) = rig.claims(&["show", "acme/github/d-1"]).await;
     assert_eq!(code, Some(0), "{err}");
-    assert!(out.contains("its message was sent to the queue"), "{out}");
+    assert_contains(&out, "its message was sent to the queue");
     let (_, _, err) = rig.claims(&["show", "acme/github/d-2"]).await;
-    assert!(err.contains("nothing is known"), "{err}");
+    assert_contains(&err, "nothing is known");
 
     rig.accept("d-1", r#"{"n":2}"#).await;
     let (code, _, err) = rig.claims(&["forget", "acme/github/d-1"]).await;

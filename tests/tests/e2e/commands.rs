@@ -4,7 +4,10 @@ use std::io;
 use std::path::Path;
 use std::process::Stdio;
 
+use hookgate_tests::assert::assert_contains;
+use hookgate_tests::cli;
 use hookgate_tests::gateway::{self, Gateway};
+use hookgate_tests::poll::{DEADLINE, until};
 use hookgate_tests::provider::Connection;
 use serde_json::Value;
 use tempfile::TempDir;
@@ -12,7 +15,7 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use crate::world::{self, DEADLINE};
+use crate::world;
 
 const SECRET: &str = "a secret that only this test knows";
 
@@ -22,31 +25,16 @@ struct CommandShop {
     gateway: Gateway,
 }
 
-/// The exit code and output of a command.
-struct Said {
-    code: Option<i32>,
-    out: String,
-    err: String,
-}
-
-async fn output(mut command: Command) -> Said {
-    let output = timeout(DEADLINE, command.output()).await;
-    let output = output.expect("the command ends").expect("it runs");
-    Said {
-        code: output.status.code(),
-        out: String::from_utf8(output.stdout).expect("text"),
-        err: String::from_utf8(output.stderr).expect("text"),
-    }
+async fn output(mut command: Command) -> cli::CommandOutput {
+    cli::run_within(DEADLINE, &mut command).await
 }
 
 impl CommandShop {
     async fn open(head: &str) -> Self {
-        let directory = world::directory();
         let sources = ["orders", "refunds"].map(|name| world::orders("acme", name, "SECRET"));
         let config = head.to_owned() + &sources.concat();
-        world::configure(directory.path(), &config).expect("a configuration");
-        let gateway = Gateway::start(directory.path(), &[("SECRET", SECRET)]).await;
-        let gateway = gateway.unwrap_or_else(|error| panic!("no start: {error}"));
+        let directory = world::configured(&config);
+        let gateway = Gateway::serve(directory.path(), &[("SECRET", SECRET)]).await;
         Self { directory, gateway }
     }
 
@@ -55,7 +43,7 @@ impl CommandShop {
         for id in ids {
             let source = format!("acme/{source}");
             let order = world::order(&source, SECRET, &format!("o-{id}"), "c-1", "");
-            let answer = connection.deliver(&order).await.expect("an answer");
+            let answer = connection.send(&order).await;
             assert_eq!(answer.status, 202);
         }
     }
@@ -68,14 +56,15 @@ impl CommandShop {
         command
     }
 
-    async fn ask(&self, arguments: &[&str]) -> Said {
+    async fn ask(&self, arguments: &[&str]) -> cli::CommandOutput {
         output(self.command(arguments)).await
     }
 
     async fn json(&self, arguments: &[&str]) -> Value {
         let said = self.ask(&[arguments, &["--json"]].concat()).await;
-        assert_eq!(said.code, Some(0), "{}", said.err);
-        serde_json::from_str(&said.out).unwrap_or_else(|error| panic!("{error}: {}", said.out))
+        assert_eq!(said.code, Some(0), "{}", said.stderr);
+        serde_json::from_str(&said.stdout)
+            .unwrap_or_else(|error| panic!("{error}: {}", said.stdout))
     }
 }
 
@@ -86,8 +75,8 @@ async fn events_are_counted_filtered_and_told_to_scripts() {
     shop.deliver("refunds", 0..2).await;
     let last = async |arguments: &[&str]| {
         let said = shop.ask(&[&["events", "list"], arguments].concat()).await;
-        assert_eq!(said.code, Some(0), "{}", said.err);
-        let lines: Vec<_> = said.out.lines().map(str::to_owned).collect();
+        assert_eq!(said.code, Some(0), "{}", said.stderr);
+        let lines: Vec<_> = said.stdout.lines().map(str::to_owned).collect();
         (lines.len() - 2, lines.last().cloned().unwrap_or_default())
     };
     let more = "100 events, of 105 in the queue; to see more, use `--after 100`";
@@ -182,14 +171,13 @@ async fn a_reader_that_leaves_is_no_error_and_changes_no_exit_code() {
 
 #[tokio::test]
 async fn providers_are_told_to_scripts() {
-    let directory = world::directory();
-    world::configure(directory.path(), &world::head()).unwrap();
+    let directory = world::configured(&world::head());
     std::fs::write(directory.path().join("plugins/none.json"), "{}").unwrap();
     let mut command = gateway::command(directory.path());
     command.args(["providers", "--json"]).env_remove("RUST_LOG");
     let said = output(command).await;
-    assert_eq!(said.code, Some(0), "{}", said.err);
-    let told: Value = serde_json::from_str(&said.out).unwrap();
+    assert_eq!(said.code, Some(0), "{}", said.stderr);
+    let told: Value = serde_json::from_str(&said.stdout).unwrap();
     let all = told["providers"].as_array().unwrap();
     assert_eq!(all.len(), hookgate::providers::shipped::all().count());
     let own: Vec<_> = all.iter().filter(|one| !one["file"].is_null()).collect();
@@ -206,13 +194,12 @@ async fn providers_are_told_to_scripts() {
 
 #[tokio::test]
 async fn providers_are_listed_with_evidence_retries_identity_and_what_is_not_signed() {
-    let directory = world::directory();
-    world::configure(directory.path(), &world::head()).unwrap();
+    let directory = world::configured(&world::head());
     let own = r#"{"v":1,"name":"klarna","version":"1","of":"token","max_attempts":2,"options":{"token":"query:t"}}"#;
     std::fs::write(directory.path().join("plugins/own.json"), own).unwrap();
     let mut command = gateway::command(directory.path());
     command.arg("providers");
-    let table = output(command).await.out;
+    let table = output(command).await.stdout;
     let cells = |name: &str| {
         let mut rows = table.lines().map(|line| {
             let cells = line.split("  ").map(str::trim);
@@ -238,9 +225,9 @@ async fn providers_are_listed_with_evidence_retries_identity_and_what_is_not_sig
 
 #[tokio::test]
 async fn an_experimental_provider_loads_and_is_warned_of() {
-    let site = hookgate_tests::site::Site::new(&world::head()).unwrap();
+    let site = hookgate_tests::site::Site::new(&world::head());
     let site = site.source("cases", "clio", &[("secret", SECRET.as_bytes())], "");
-    let (passes, said) = site.unwrap().check().await.unwrap();
+    let (passes, said) = site.check().await;
     let warning = "`clio` is experimental: its scheme could not be confirmed";
     assert!(passes && said.contains(warning), "{said}");
 }
@@ -255,9 +242,9 @@ async fn times_that_were_taken_before_a_providers_retries_were_known_are_only_wa
         ("stripe", "claim_ttl = '2days'", false),
         ("stripe", redelivery, false),
     ] {
-        let site = hookgate_tests::site::Site::new(&world::head()).unwrap();
+        let site = hookgate_tests::site::Site::new(&world::head());
         let site = site.source("s", plugin, &[("secret", SECRET.as_bytes())], lines);
-        let (passes, said) = site.unwrap().check().await.unwrap();
+        let (passes, said) = site.check().await;
         assert!(
             passes == is_taken && said.contains("retries"),
             "{plugin}, {lines}: {said}"
@@ -267,48 +254,46 @@ async fn times_that_were_taken_before_a_providers_retries_were_known_are_only_wa
 
 #[tokio::test]
 async fn a_malformed_key_is_no_event_that_nothing_is_known_of() {
-    let directory = world::directory();
     let config = world::head() + &world::orders("acme", "orders", "SECRET");
-    world::configure(directory.path(), &config).unwrap();
+    let directory = world::configured(&config);
     for key in ["acme", "acme.orders", "~short"] {
         let mut command = gateway::command(directory.path());
         command.args(["claims", "show", key]).env("SECRET", SECRET);
         let said = output(command).await;
         let begin = format!("error: `{key}` is neither TENANT/SOURCE/ID nor a claim's key");
-        assert!(said.err.starts_with(&begin), "{key}: {}", said.err);
+        assert!(said.stderr.starts_with(&begin), "{key}: {}", said.stderr);
         assert_eq!(said.code, Some(1));
     }
 }
 
 #[tokio::test]
 async fn health_tells_of_refused_changes_and_unavailable_sources() {
-    let directory = world::directory();
     let config = world::head()
         + &world::orders("acme", "orders", "SECRET")
         + &world::orders("acme", "unset", "NO_SUCH_VARIABLE");
-    world::configure(directory.path(), &config).unwrap();
+    let directory = world::configured(&config);
     let gateway = Gateway::start(directory.path(), &[("SECRET", SECRET)]).await;
     let shop = CommandShop {
         gateway: gateway.unwrap_or_else(|error| panic!("no start: {error}")),
         directory,
     };
     let said = shop.ask(&["health"]).await;
-    assert_eq!((said.code, said.out.as_str()), (Some(0), "ready\n"));
+    assert_eq!((said.code, said.stdout.as_str()), (Some(0), "ready\n"));
     let unavailable = "warning: the source acme/unset is unavailable: ";
-    assert!(said.err.starts_with(unavailable), "{}", said.err);
-    assert!(said.err.contains("NO_SUCH_VARIABLE"), "{}", said.err);
+    assert!(said.stderr.starts_with(unavailable), "{}", said.stderr);
+    assert_contains(&said.stderr, "NO_SUCH_VARIABLE");
     let file = shop.directory.path().join("hookgate.toml");
     std::fs::write(&file, config.replace("[server]", "[serber]")).unwrap();
-    world::until("the change is refused", async || {
+    until("the change is refused", async || {
         let told = shop.json(&["health"]).await;
         told["refused_change"].is_string()
     })
     .await;
     let said = shop.ask(&["health"]).await;
-    assert_eq!((said.code, said.out.as_str()), (Some(0), "ready\n"));
+    assert_eq!((said.code, said.stdout.as_str()), (Some(0), "ready\n"));
     let refused = "warning: the gateway rejected a change to its files and is still using the previous configuration:\n";
-    assert!(said.err.starts_with(refused), "{}", said.err);
-    assert!(said.err.contains("serber: unknown key"), "{}", said.err);
+    assert!(said.stderr.starts_with(refused), "{}", said.stderr);
+    assert_contains(&said.stderr, "serber: unknown key");
     let told = shop.json(&["health"]).await;
     assert_eq!(told["ready"], true);
     assert_eq!(told["unavailable_sources"][0]["source"], "unset");
@@ -326,7 +311,11 @@ fn logged(text: &str) -> Vec<(String, String)> {
     text.lines().map(line).collect()
 }
 
-async fn in_json(directory: &Path, arguments: &[&str], rust_log: Option<&str>) -> Said {
+async fn in_json(
+    directory: &Path,
+    arguments: &[&str],
+    rust_log: Option<&str>,
+) -> cli::CommandOutput {
     let mut command = gateway::command(directory);
     command.args(["--log-format", "json"]).args(arguments);
     command.env_remove("RUST_LOG");
@@ -340,17 +329,17 @@ async fn in_json(directory: &Path, arguments: &[&str], rust_log: Option<&str>) -
 async fn every_line_on_standard_error_is_json_where_that_is_asked_for() {
     let directory = world::directory();
     let said = in_json(directory.path(), &["serve"], None).await;
-    let lines = logged(&said.err);
+    let lines = logged(&said.stderr);
     assert_eq!(said.code, Some(78));
     assert_eq!(lines.len(), 1, "{lines:?}");
     assert_eq!(lines[0].0, "ERROR");
     assert!(lines[0].1.contains("the file does not exist"), "{lines:?}");
     let said = in_json(directory.path(), &["sevre"], None).await;
     assert_eq!(said.code, Some(2));
-    assert_eq!(logged(&said.err)[0].0, "ERROR");
+    assert_eq!(logged(&said.stderr)[0].0, "ERROR");
     let nobody = ["health", "--admin", "127.0.0.1:1"];
     let said = in_json(directory.path(), &nobody, Some("off")).await;
-    let lines = logged(&said.err);
+    let lines = logged(&said.stderr);
     assert!(
         lines[0].1.contains("\nhint: is the gateway running?"),
         "{lines:?}"
@@ -361,7 +350,7 @@ async fn every_line_on_standard_error_is_json_where_that_is_asked_for() {
     let head = world::head().replacen("listen = \"127.0.0.1:0\"", &listen, 1);
     world::configure(directory.path(), &head).unwrap();
     let said = in_json(directory.path(), &["serve"], None).await;
-    let lines = logged(&said.err);
+    let lines = logged(&said.stderr);
     let last = lines.last().expect("a line");
     assert!(last.1.starts_with("cannot listen on"), "{lines:?}");
     assert_eq!(said.code, Some(1));
@@ -372,11 +361,8 @@ async fn a_filter_that_is_none_is_said_in_the_log() {
     let directory = world::directory();
     let nobody = ["health", "--admin", "127.0.0.1:1"];
     let said = in_json(directory.path(), &nobody, Some("inof")).await;
-    let lines = logged(&said.err);
+    let lines = logged(&said.stderr);
     let (level, message) = &lines[0];
     assert_eq!(level, "WARN");
-    assert!(
-        message.contains("did you mean `info` instead of `inof`?"),
-        "{message}"
-    );
+    assert_contains(&message, "did you mean `info` instead of `inof`?");
 }

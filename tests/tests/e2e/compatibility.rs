@@ -65,7 +65,7 @@ async fn assert_whole(gateway: &Gateway, fixtures: &Path, added: usize) {
         read(&fixtures.join("events.json")),
         read(&fixtures.join("deliveries.json")),
     );
-    let now = gateway.events().await.expect("its events");
+    let now = gateway.queued().await;
     assert_eq!(now.len(), events.len() + added);
     for (now, before) in now.iter().zip(&events) {
         assert!(holds(now, before), "{now}\nwas {before}");
@@ -83,7 +83,7 @@ async fn assert_whole(gateway: &Gateway, fixtures: &Path, added: usize) {
                 .collect(),
             body: bytes(&delivery["body"]).into(),
         };
-        let answer = provider.deliver(&signed).await.expect("an answer");
+        let answer = provider.send(&signed).await;
         let first = bytes(&delivery["answer"]["body"]);
         assert_eq!((answer.status, answer.duplicate), (200, true), "{delivery}");
         assert_eq!(answer.body, first, "{delivery}");
@@ -93,14 +93,12 @@ async fn assert_whole(gateway: &Gateway, fixtures: &Path, added: usize) {
 async fn opens_whole(left: &str) {
     let (_directory, release) = release();
     std::fs::rename(release.join(left).join("data"), release.join("data")).expect("a move");
-    let gateway = Gateway::start(&release, &[]).await.expect("it starts");
-    let now = gateway.events().await.expect("its events");
+    let gateway = Gateway::serve(&release, &[]).await;
+    let now = gateway.queued().await;
     assert_whole(&gateway, &release.join(left), 0).await;
     gateway.terminate().await.expect("it ends");
-    let gateway = Gateway::start(&release, &[])
-        .await
-        .expect("it starts again");
-    let again = gateway.events().await.expect("its events");
+    let gateway = Gateway::serve(&release, &[]).await;
+    let again = gateway.queued().await;
     assert_eq!(again, now, "nothing came in twice, and nothing went");
     gateway.terminate().await.expect("it ends");
 }
@@ -145,9 +143,8 @@ async fn configurations_with_every_key_are_taken() {
     // The configuration that needs no external server must also start.
     let mut serve = command(&configurations);
     serve.args(["serve", "--config", "embedded.toml"]);
-    let gateway = Gateway::spawn(serve, &configurations).await;
-    gateway
-        .expect("it starts")
+    Gateway::launch(serve, &configurations)
+        .await
         .terminate()
         .await
         .expect("it ends");

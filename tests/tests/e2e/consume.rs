@@ -14,13 +14,14 @@ mod restarts;
 use std::net::SocketAddr;
 use std::sync::{Arc, LazyLock};
 
+use client::Consumer;
 use hookgate_backends::aws::Aws;
+use hookgate_tests::cli;
 use hookgate_tests::gateway::{self, Gateway};
 use hookgate_tests::provider::Connection;
 use tempfile::TempDir;
 
 use crate::world;
-use client::Consumer;
 
 const SECRET: &str = "a secret that only this test knows";
 pub const ACCESS_SECRET: &str = "an-access-secret-of-the-tests";
@@ -47,26 +48,17 @@ pub struct Consumed {
 
 /// Creates a directory whose configuration has the lines `more` and one source.
 fn configured(more: &str) -> TempDir {
-    let directory = world::directory();
     let config = world::head() + more + &world::orders("acme", "orders", "SECRET");
-    world::configure(directory.path(), &config).expect("a configuration");
-    directory
+    world::configured(&config)
 }
 
 /// Runs a `hookgate` command and returns its exit code, standard output and standard error.
 pub async fn hookgate(directory: &TempDir, arguments: &str) -> (i32, String, String) {
     let mut command = gateway::command(directory.path());
-    let ran = command
-        .args(arguments.split(' '))
-        .envs(ENVIRONMENT)
-        .output();
-    let ran = ran.await.expect("it runs");
-    let text = |bytes| String::from_utf8(bytes).expect("text");
-    (
-        ran.status.code().expect("an exit code"),
-        text(ran.stdout),
-        text(ran.stderr),
-    )
+    command.args(arguments.split(' ')).envs(ENVIRONMENT);
+    let output = cli::run(&mut command).await;
+    let code = output.code.expect("an exit code");
+    (code, output.stdout, output.stderr)
 }
 
 impl Consumed {
@@ -155,8 +147,7 @@ impl Consumed {
     /// Delivers an event with `note` in its body and returns the response status.
     pub async fn deliver_noted(&self, id: &str, customer: &str, note: &str) -> u16 {
         let signed = world::order("acme/orders", SECRET, id, customer, note);
-        let mut connection = Connection::to(self.gateway.ingress);
-        connection.deliver(&signed).await.expect("an answer").status
+        self.gateway.status_of(&signed).await
     }
 
     /// Delivers events and expects 202 for each. The first letter of an event's id is its ordering key.
@@ -164,18 +155,6 @@ impl Consumed {
         for id in ids {
             assert_eq!(self.deliver(id, &id[..1]).await, 202, "{id}");
         }
-    }
-
-    /// Returns the JSON response of `/readyz`.
-    async fn readyz(&self) -> serde_json::Value {
-        let answer = hookgate::http::client::get(self.gateway.admin, "/readyz").await;
-        serde_json::from_slice(&answer.expect("an answer").1).expect("JSON")
-    }
-
-    /// Waits until a metric has this value.
-    async fn shows(&self, metric: &str, value: i64) {
-        let holds = async || self.gateway.metric(metric).await.ok() == Some(value);
-        world::until(&format!("{metric} {value}"), holds).await;
     }
 
     /// Returns a consumer with a valid access key.

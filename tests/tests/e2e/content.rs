@@ -1,15 +1,12 @@
 //! Tests how events are identified when the signature covers only part of the body, or when retries change the body.
 //! Neither a change to unsigned data in transit nor a retry counter may create a second event.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "what helps a test fails as loudly as the test"
-)]
-
 use data_encoding::{BASE64, HEXLOWER};
 use hookgate_process::clock::{Clock as _, SystemClock};
+use hookgate_tests::assert::assert_contains;
 use hookgate_tests::gateway::Gateway;
 use hookgate_tests::provider::{Connection, Signed};
+use hookgate_tests::sign;
 use ring::{digest, hmac};
 use serde_json::json;
 
@@ -20,26 +17,16 @@ const URL: &str = "https://hooks.example/in/acme";
 const FORM: (&str, &str) = ("content-type", "application/x-www-form-urlencoded");
 const JSON: (&str, &str) = ("content-type", "application/json");
 
-fn mac(algorithm: hmac::Algorithm, key: &[u8], message: &str) -> Vec<u8> {
-    let key = hmac::Key::new(algorithm, key);
-    hmac::sign(&key, message.as_bytes()).as_ref().to_vec()
-}
-
 fn sha256(key: &[u8], message: &str) -> Vec<u8> {
-    mac(hmac::HMAC_SHA256, key, message)
+    sign::hmac_sha256(key, &[message.as_bytes()])
 }
 
 fn sha1(key: &[u8], message: &str) -> Vec<u8> {
-    mac(hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY, key, message)
-}
-
-fn now() -> String {
-    (SystemClock.wall_ms() / 1000).to_string()
+    sign::hmac_sha1(key, &[message.as_bytes()])
 }
 
 /// Starts a gateway with one source for each plugin or preset, named after it.
 async fn gateway(names: &[&str], presets: &[&str]) -> (Gateway, tempfile::TempDir) {
-    let directory = world::directory();
     let source = |name: &&str| {
         let public_key = if *name == "braintree" {
             "options.public_key = \"pk\"\n"
@@ -52,7 +39,7 @@ async fn gateway(names: &[&str], presets: &[&str]) -> (Gateway, tempfile::TempDi
         )
     };
     let sources: String = names.iter().chain(presets).map(source).collect();
-    world::configure(directory.path(), &(world::head() + &sources)).unwrap();
+    let directory = world::configured(&(world::head() + &sources));
     let link = |from: std::path::PathBuf| {
         let to = directory
             .path()
@@ -70,17 +57,17 @@ async fn gateway(names: &[&str], presets: &[&str]) -> (Gateway, tempfile::TempDi
         link(file.canonicalize().unwrap());
     }
     let secret = [("ITS_SECRET", SECRET)];
-    let gateway = Gateway::start(directory.path(), &secret).await.unwrap();
+    let gateway = Gateway::serve(directory.path(), &secret).await;
     (gateway, directory)
 }
 
 /// Sends both deliveries, and asserts that the first is a new event and the second is its duplicate.
 async fn one_event(gateway: &Gateway, first: &Signed, second: &Signed) {
     let mut to = Connection::to(gateway.ingress);
-    let answer = to.deliver(first).await.unwrap();
+    let answer = to.send(first).await;
     let is_new = answer.is_promise() && !answer.duplicate;
     assert!(is_new, "{}: {answer:?}", first.target);
-    let answer = to.deliver(second).await.unwrap();
+    let answer = to.send(second).await;
     let got = (answer.status, answer.duplicate);
     assert_eq!(got, (200, true), "{}: {answer:?}", second.target);
 }
@@ -160,12 +147,12 @@ async fn what_no_signature_covers_makes_no_second_event() {
 #[tokio::test]
 async fn where_only_a_nonce_is_signed_the_body_is_the_content() {
     let (gateway, _directory) = gateway(&["mailgun"], &[]).await;
-    let at = now();
+    let at = sign::timestamp();
     one_event(&gateway, &mailgun(&at, "e1"), &mailgun(&at, "e1")).await;
     one_event(&gateway, &mailgun(&at, "e2"), &mailgun(&at, "e2")).await;
-    for event in gateway.events().await.unwrap() {
+    for event in gateway.queued().await {
         let context = event["attributes"]["hookgate"].as_str().unwrap();
-        assert!(context.contains(r#""unsigned":["id","type""#), "{context}");
+        assert_contains(&context, r#""unsigned":["id","type""#);
     }
     gateway.terminate().await.unwrap();
 }
@@ -184,7 +171,7 @@ fn attempts(source: &str, attempt: u32) -> Signed {
     match source {
         "stripe" => {
             let body = json!({"id": "evt_1", "type": "a", "pending_webhooks": attempt}).to_string();
-            let at = (now().parse::<u64>().unwrap() - u64::from(attempt)).to_string();
+            let at = (sign::now() - u64::from(attempt)).to_string();
             let signature = HEXLOWER.encode(&sha256(key, &format!("{at}.{body}")));
             signed_body(
                 source,
@@ -196,7 +183,7 @@ fn attempts(source: &str, attempt: u32) -> Signed {
         "hubspot" => {
             let event = |id| json!({"eventId": id, "attemptNumber": attempt});
             let body = json!([event(1), event(2)]).to_string();
-            let at = format!("{}000", now());
+            let at = format!("{}000", sign::timestamp());
             let signed = format!("POST{URL}/hubspot{body}{at}");
             let mut signed = signed_body(
                 source,

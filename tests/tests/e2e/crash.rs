@@ -16,12 +16,11 @@ use std::process::{ExitStatus, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use hookgate_tests::gateway::{self, Gateway};
-use tokio::task::JoinSet;
-
 use check::Message;
+use hookgate_tests::gateway::{self, Gateway};
 use plan::{Death, FAIL_POINTS, Plan};
 use provider::{Line, Providers};
+use tokio::task::JoinSet;
 
 use crate::world;
 
@@ -63,16 +62,12 @@ impl Tally {
     }
 }
 
-fn chosen(variable: &str, default: u64) -> u64 {
-    std::env::var(variable).map_or(default, |text| {
-        text.parse()
-            .unwrap_or_else(|_| panic!("{variable}={text} is no number"))
-    })
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_promise_is_broken_wherever_the_gateway_is_killed() {
-    let (from, seeds) = (chosen("CHAOS_FROM", 0), chosen("CHAOS_SEEDS", SEEDS));
+    let (from, seeds) = (
+        world::env_number("CHAOS_FROM", 0),
+        world::env_number("CHAOS_SEEDS", SEEDS),
+    );
     let started = Instant::now();
     let mut left = from..from + seeds;
     let mut runs = JoinSet::new();

@@ -1,18 +1,15 @@
 //! Tests the developer commands against a running gateway: `listen`, `record`, `replay`, and `plugin test` on recorded
 //! requests.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "what helps a test fails as loudly as the test"
-)]
-
 use std::fs;
 use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::Stdio;
 
+use hookgate_tests::files;
 use hookgate_tests::gateway::{self, Gateway};
+use hookgate_tests::poll::{DEADLINE, until};
 use hookgate_tests::provider::{Connection, Signed};
 use hookgate_tests::worker::{Destination, Worker};
 use hookgate_tests::{raw, sign};
@@ -22,7 +19,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::process::{Child, ChildStdout};
 use tokio::time::timeout;
 
-use crate::world::{self, DEADLINE, port};
+use crate::world::{self, port};
 
 const SECRET: &str = "a secret that no recording holds";
 
@@ -91,7 +88,6 @@ pub async fn said(directory: &Path, line: &str) -> (i32, String) {
 
 /// Creates a directory whose configuration has fixed ports, so that they stay the same across restarts.
 fn folder() -> TempDir {
-    let directory = world::directory();
     let mut head = world::head().replace("[admin]", "max_body = \"4KiB\"\n[admin]");
     for _ in 0..2 {
         head = head.replacen(":0\"", &format!(":{}\"", port()), 1);
@@ -100,13 +96,13 @@ fn folder() -> TempDir {
         "[queue.listen]\naddress = \"127.0.0.1:{}\"\naccess_keys.worker = \"file:secret.key\"\n",
         port()
     );
-    world::configure(directory.path(), &(head + &queue + SOURCES)).unwrap();
+    let directory = world::configured(&(head + &queue + SOURCES));
     fs::write(directory.path().join("secret.key"), SECRET).unwrap();
     directory
 }
 
 async fn serve(directory: &Path) -> Gateway {
-    Gateway::start(directory, &[]).await.unwrap()
+    Gateway::serve(directory, &[]).await
 }
 
 fn push(id: &str) -> Signed {
@@ -134,15 +130,7 @@ fn binary() -> Signed {
 }
 
 async fn status(to: SocketAddr, signed: &Signed) -> u16 {
-    Connection::to(to).deliver(signed).await.unwrap().status
-}
-
-fn names(directory: &Path) -> Vec<String> {
-    let entries = directory.read_dir().unwrap();
-    let names = entries.map(|it| it.unwrap().file_name().display().to_string());
-    let mut names: Vec<_> = names.collect();
-    names.sort();
-    names
+    Connection::to(to).send(signed).await.status
 }
 
 #[tokio::test]
@@ -172,7 +160,7 @@ async fn listen_posts_a_sources_new_events_as_the_worker_does_and_leaves_them_in
     assert_eq!(listen.line().await, "  -> 200 OK");
     let by_listen = application.latest().unwrap();
     assert_eq!((application.calls(), &by_listen.1), (1, &binary().body));
-    assert_eq!(gateway.events().await.unwrap().len(), 3);
+    assert_eq!(gateway.queued().await.len(), 3);
     drop(listen);
 
     let other = Destination::default();
@@ -185,7 +173,7 @@ async fn listen_posts_a_sources_new_events_as_the_worker_does_and_leaves_them_in
     );
     fs::write(here.join("worker.toml"), route).unwrap();
     let _worker = Worker::start(here, &[]).await.unwrap();
-    world::until("the worker has posted it", || async { other.calls() == 1 }).await;
+    until("the worker has posted it", || async { other.calls() == 1 }).await;
     let (mut by_worker, mut by_listen) = (other.latest().unwrap().0, by_listen.0);
     for own in ["host", "user-agent"] {
         by_worker.remove(own);
@@ -351,7 +339,7 @@ async fn what_is_recorded_passes_plugin_test_and_is_replayed_byte_for_byte() {
         "{text}"
     );
 
-    let first = gateway.events().await.unwrap();
+    let first = gateway.queued().await;
     gateway.terminate().await.unwrap();
     fs::remove_dir_all(here.join("data")).unwrap();
     let gateway = serve(here).await;
@@ -367,13 +355,7 @@ async fn what_is_recorded_passes_plugin_test_and_is_replayed_byte_for_byte() {
         let id = &event["attributes"]["ce-id"];
         [id, &event["body"], &context["headers"], &context["path"]].map(Clone::clone)
     };
-    let again: Vec<_> = gateway
-        .events()
-        .await
-        .unwrap()
-        .iter()
-        .map(delivered)
-        .collect();
+    let again: Vec<_> = gateway.queued().await.iter().map(delivered).collect();
     assert_eq!(again, first.iter().map(delivered).collect::<Vec<_>>());
     assert!(
         again[0][2]
@@ -395,10 +377,7 @@ async fn an_old_recording_is_signed_anew_and_a_forged_one_is_not() {
     let directory = folder();
     let here = directory.path();
     let (mut recorder, at) = record(here, "").await;
-    let answer = Connection::to(at)
-        .deliver(&charge("old", 86_400))
-        .await
-        .unwrap();
+    let answer = Connection::to(at).send(&charge("old", 86_400)).await;
     assert!(
         answer.status == 503 && answer.retry_after.is_some(),
         "no promise without a gateway"
@@ -434,7 +413,7 @@ async fn an_old_recording_is_signed_anew_and_a_forged_one_is_not() {
         (0, 1),
         "{text}"
     );
-    let events = gateway.events().await.unwrap();
+    let events = gateway.queued().await;
     assert_eq!(events[1]["attributes"]["ce-id"], "old");
     assert_eq!(events[2]["attributes"]["ce-type"], "github.issues");
     assert_eq!(events[2]["body"], r#"{"another field":"edited"}"#);
@@ -500,8 +479,8 @@ async fn what_is_not_recorded_is_told_and_goes_on_all_the_same() {
     );
     assert_eq!(
         (
-            names(&here.join("kept")).len(),
-            gateway.events().await.unwrap().len()
+            files::names(&here.join("kept")).len(),
+            gateway.queued().await.len()
         ),
         (3, 3)
     );

@@ -6,7 +6,9 @@ use std::net::SocketAddr;
 use std::path::Path;
 
 use hookgate::http::client;
+use hookgate_tests::admin;
 use hookgate_tests::gateway::Gateway;
+use hookgate_tests::poll::{DEADLINE, until};
 use hookgate_tests::provider::{Connection, Signed};
 use rustix::process::Signal;
 use tempfile::TempDir;
@@ -14,24 +16,22 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use crate::world::{self, DEADLINE};
+use crate::world;
 
 const SECRET: &str = "a secret that only this test knows";
 
 async fn start(directory: &Path) -> Gateway {
-    let started = Gateway::start(directory, &[("SECRET", SECRET)]).await;
-    started.unwrap_or_else(|error| panic!("no start: {error}"))
+    Gateway::serve(directory, &[("SECRET", SECRET)]).await
 }
 
 /// Starts a gateway with this `drain_delay`.
 async fn gateway(drain_delay: &str) -> (TempDir, Gateway) {
-    let directory = world::directory();
     let head = world::head().replace(
         "drain_delay = \"0s\"",
         &format!("drain_delay = \"{drain_delay}\""),
     );
     let config = head + &world::orders("acme", "orders", "SECRET");
-    world::configure(directory.path(), &config).expect("a configuration is written");
+    let directory = world::configured(&config);
     let gateway = start(directory.path()).await;
     (directory, gateway)
 }
@@ -63,7 +63,7 @@ impl Unfinished {
             .expect("the head is taken");
         stream.write_all(most).await.expect("the body is taken");
         let admin = gateway.admin;
-        world::until("the request is being read", async || {
+        until("the request is being read", async || {
             let (_, metrics) = client::get(admin, "/metrics").await.expect("metrics");
             let metrics = String::from_utf8_lossy(&metrics).into_owned();
             let line = metrics
@@ -94,10 +94,8 @@ impl Unfinished {
 }
 
 async fn becomes_unready(admin: SocketAddr) {
-    world::until("/readyz is 503", async || {
-        let (status, _) = client::get(admin, "/readyz")
-            .await
-            .expect("an answer while it drains");
+    until("/readyz is 503", async || {
+        let (status, _) = admin::get(admin, "/readyz").await;
         status == 503
     })
     .await;
@@ -106,7 +104,7 @@ async fn becomes_unready(admin: SocketAddr) {
 /// Starts a new gateway in `directory` and returns the event ids in its queue, in order.
 async fn held(directory: &Path) -> Vec<String> {
     let gateway = start(directory).await;
-    let events = gateway.events().await.expect("the queue is readable");
+    let events = gateway.queued().await;
     let id = |event: &serde_json::Value| event["attributes"]["ce-id"].as_str().map(str::to_owned);
     events.iter().filter_map(id).collect()
 }
@@ -115,30 +113,14 @@ async fn held(directory: &Path) -> Vec<String> {
 async fn deliveries_are_served_while_load_balancers_take_notice() {
     let (directory, mut gateway) = gateway("2s").await;
     let mut connection = Connection::to(gateway.ingress);
-    assert_eq!(
-        connection.deliver(&order("before")).await.unwrap().status,
-        202
-    );
+    connection.assert_status(&order("before"), 202).await;
     let unfinished = Unfinished::begin(&gateway, &order("unfinished")).await;
     gateway.signal(Signal::TERM).unwrap();
     becomes_unready(gateway.admin).await;
-    assert_eq!(
-        connection
-            .deliver(&order("kept connection"))
-            .await
-            .unwrap()
-            .status,
-        202
-    );
-    let mut fresh = Connection::to(gateway.ingress);
-    assert_eq!(
-        fresh
-            .deliver(&order("new connection"))
-            .await
-            .unwrap()
-            .status,
-        202
-    );
+    connection
+        .assert_status(&order("kept connection"), 202)
+        .await;
+    gateway.assert_status(&order("new connection"), 202).await;
     let answer = unfinished.finish().await;
     assert!(answer.starts_with("HTTP/1.1 202"), "{answer}");
     let status = timeout(DEADLINE, gateway.ended()).await.unwrap().unwrap();
@@ -153,12 +135,12 @@ async fn a_request_that_runs_when_the_listener_closes_is_finished() {
     let unfinished = Unfinished::begin(&gateway, &order("unfinished")).await;
     gateway.signal(Signal::TERM).unwrap();
     let ingress = gateway.ingress;
-    world::until("no connection is accepted", async || {
+    until("no connection is accepted", async || {
         TcpStream::connect(ingress).await.is_err()
     })
     .await;
     assert!(!gateway.has_ended());
-    let (status, _) = client::get(gateway.admin, "/readyz").await.unwrap();
+    let (status, _) = admin::get(gateway.admin, "/readyz").await;
     assert_eq!(status, 503, "operators are served to the end");
     let answer = unfinished.finish().await;
     assert!(answer.starts_with("HTTP/1.1 202"), "{answer}");
@@ -170,8 +152,7 @@ async fn a_request_that_runs_when_the_listener_closes_is_finished() {
 #[tokio::test]
 async fn idle_connections_hold_nothing_up() {
     let (directory, mut gateway) = gateway("0s").await;
-    let mut idle = Connection::to(gateway.ingress);
-    assert_eq!(idle.deliver(&order("before")).await.unwrap().status, 202);
+    gateway.assert_status(&order("before"), 202).await;
     gateway.signal(Signal::INT).unwrap();
     let status = timeout(DEADLINE, gateway.ended()).await.unwrap().unwrap();
     assert_eq!(status.code(), Some(0));
@@ -182,20 +163,12 @@ async fn idle_connections_hold_nothing_up() {
 async fn a_second_signal_ends_it_at_once_and_loses_nothing() {
     let (directory, mut gateway) = gateway("1h").await;
     let mut connection = Connection::to(gateway.ingress);
-    assert_eq!(
-        connection.deliver(&order("before")).await.unwrap().status,
-        202
-    );
+    connection.assert_status(&order("before"), 202).await;
     gateway.signal(Signal::TERM).unwrap();
     becomes_unready(gateway.admin).await;
-    assert_eq!(
-        connection
-            .deliver(&order("while it drains"))
-            .await
-            .unwrap()
-            .status,
-        202
-    );
+    connection
+        .assert_status(&order("while it drains"), 202)
+        .await;
     let _unfinished = Unfinished::begin(&gateway, &order("unfinished")).await;
     gateway.signal(Signal::TERM).unwrap();
     let status = timeout(DEADLINE, gateway.ended()).await.unwrap().unwrap();

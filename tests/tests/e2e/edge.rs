@@ -1,10 +1,5 @@
 //! Tests certificates, proxies, allowlists and traces. This file contains the shared setup.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "a failure in a helper is a failure of the test"
-)]
-
 mod acme;
 mod certificates;
 mod check;
@@ -19,19 +14,21 @@ use std::fs;
 use std::net::SocketAddr;
 
 use hookgate_backends::process::Process;
+use hookgate_tests::assert::assert_contains;
 use hookgate_tests::gateway::Gateway;
+use hookgate_tests::poll::{DEADLINE, until_within};
 use hookgate_tests::provider::Signed;
 use hookgate_tests::raw;
+use pki::{Authority, Identity, TlsClient};
 use serde_json::{Value, json};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::timeout;
 
 use crate::payloads::events::{github, small_event};
-use crate::payloads::site::{SECRET, Site};
-use crate::payloads::{DELIVER, LISTEN, assert_contains, shows};
-use crate::world::{self, DEADLINE, until};
-use pki::{Authority, Identity, TlsClient};
+use crate::payloads::site::{AppSite, SECRET};
+use crate::payloads::{DELIVER, LISTEN};
+use crate::world;
 
 const HOST: &str = "hooks.example.test";
 /// The prefix of the keys of the source that [`delivery`] addresses.
@@ -42,8 +39,8 @@ const API_KEY: &str = "the-admin-token-and-encryption-key-of-the-tests";
 const API: &str = "api.listen = '127.0.0.1:0'\napi.admin_token = 'file:api.key'\napi.encryption_keys = ['file:api.key']";
 
 /// Creates a site that polls its files, with a certificate for [`HOST`] in the files that [`TLS`] names.
-async fn tls_site(settings: &[&str]) -> (Site, Authority) {
-    let (site, authority) = (Site::new(settings).await, Authority::new());
+async fn tls_site(settings: &[&str]) -> (AppSite, Authority) {
+    let (site, authority) = (AppSite::new(settings).await, Authority::new());
     edit(&site, "watch = '0s'", "watch = '100ms'");
     authority.issue(HOST).install(&site, "hooks");
     write(&site, "ca.pem", &authority.pem());
@@ -51,26 +48,18 @@ async fn tls_site(settings: &[&str]) -> (Site, Authority) {
     (site, authority)
 }
 
-fn read(site: &Site, file: &str) -> String {
-    fs::read_to_string(site.path().join(file)).unwrap()
-}
-
 /// Replaces a file atomically.
-fn write(site: &Site, file: &str, text: &str) {
+fn write(site: &AppSite, file: &str, text: &str) {
     let temporary = site.path().join("temporary");
     fs::write(&temporary, text).unwrap();
     fs::rename(temporary, site.path().join(file)).unwrap();
 }
 
 /// Replaces a part of the configuration.
-fn edit(site: &Site, old: &str, new: &str) {
-    let config = read(site, "hookgate.toml");
+fn edit(site: &AppSite, old: &str, new: &str) {
+    let config = site.read("hookgate.toml");
     assert_contains(&config, old);
     write(site, "hookgate.toml", &config.replace(old, new));
-}
-
-async fn logs(site: &Site, text: &str) {
-    until(text, async || read(site, "log").contains(text)).await;
 }
 
 fn gauge(name: &str, certificate: &str) -> String {
@@ -90,7 +79,7 @@ async fn start_server(line: &str, address: SocketAddr) -> Process {
     let mut arguments = vec![format!("PATH={}:/usr/sbin", std::env::var("PATH").unwrap())];
     arguments.extend(line.split_whitespace().map(str::to_owned));
     let process = Process::start("env", &arguments, "or install coreutils").unwrap();
-    let listens = world::until_within(DEADLINE * 2, line, async || {
+    let listens = until_within(DEADLINE * 2, line, async || {
         TcpStream::connect(address).await.is_ok()
     });
     let started = timeout(DEADLINE, listens).await.is_ok();

@@ -2,15 +2,11 @@
 //! tokens. The real gateway must accept none of them as an event, and must keep accepting the provider's genuine
 //! deliveries.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "what helps a test fails as loudly as the test"
-)]
-
 use data_encoding::{BASE64URL_NOPAD, HEXLOWER};
 use hookgate_process::clock::{Clock as _, SystemClock};
 use hookgate_tests::gateway::Gateway;
 use hookgate_tests::provider::{Answer, Connection, Signed};
+use hookgate_tests::sign;
 use hookgate_tests::sign::{hmac_sha256, hmac_sha256_base64, hmac_sha256_hex};
 use hookgate_tests::site::Site;
 use ring::digest;
@@ -24,23 +20,13 @@ const JSON: (&str, &str) = ("content-type", "application/json");
 const FORM: (&str, &str) = ("content-type", "application/x-www-form-urlencoded");
 
 fn site() -> Site {
-    Site::new(&world::head()).unwrap()
+    Site::new(&world::head())
 }
 
 /// Adds a source that is named like its plugin, with [`KEY`] as its secret.
 fn with(site: Site, plugin: &str, lines: &str) -> Site {
     let lines = format!("public_url = \"{URL}/{plugin}\"\n{lines}");
     site.source(plugin, plugin, &[("secret", KEY.as_bytes())], &lines)
-        .unwrap()
-}
-
-fn seconds() -> String {
-    (SystemClock.wall_ms() / 1000).to_string()
-}
-
-async fn send(gateway: &Gateway, signed: &Signed) -> Answer {
-    let mut to = Connection::to(gateway.ingress);
-    to.deliver(signed).await.unwrap()
 }
 
 /// Sends the forged deliveries, each of which must be rejected with `status`. Then sends the genuine ones, each of
@@ -48,33 +34,26 @@ async fn send(gateway: &Gateway, signed: &Signed) -> Answer {
 async fn only_genuine_ones(gateway: &Gateway, status: u16, forged: &[Signed], genuine: &[Signed]) {
     let mut taken = Vec::new();
     for forged in forged {
-        let answer = send(gateway, forged).await;
+        let answer = gateway.send(forged).await;
         if answer.status != status {
             taken.push(format!("{forged:?}: {answer:?}"));
         }
     }
     assert!(taken.is_empty(), "{taken:#?}");
     for genuine in genuine {
-        let answer = send(gateway, genuine).await;
+        let answer = gateway.send(genuine).await;
         let is_new = answer.is_promise() && !answer.duplicate;
         assert!(is_new, "{genuine:?}: {answer:?}");
     }
-    assert_eq!(gateway.events().await.unwrap().len(), genuine.len());
+    assert_eq!(gateway.queued().await.len(), genuine.len());
 }
 
 /// Sends a handshake and returns the string at the JSON pointer `pointer` in the response.
 async fn answered(gateway: &Gateway, handshake: Signed, pointer: &str) -> String {
-    let answer = send(gateway, &handshake).await;
+    let answer = gateway.send(&handshake).await;
     let json: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
     let found = json.pointer(pointer).and_then(Value::as_str);
     found.unwrap_or_default().to_owned()
-}
-
-fn get(target: &str) -> Signed {
-    Signed {
-        method: "GET".into(),
-        ..Signed::post(target, &[], "")
-    }
 }
 
 /// Four providers sign only the body, and also expect a challenge to be answered with its signature. A challenge that
@@ -93,13 +72,13 @@ async fn an_answer_to_a_handshake_signs_no_event() {
     let site = providers.iter().fold(site(), |site, (plugin, lines)| {
         with(site, plugin, &format!("sign_challenges = true\n{lines}"))
     });
-    let gateway = site.start().await.unwrap();
+    let gateway = site.serve().await;
     let mut forged = Vec::new();
     let mut forge = |plugin: &str, header: (&str, &str), body: String| {
         forged.push(Signed::post(&format!("acme/{plugin}"), &[header], body));
     };
 
-    let token = get(&format!("acme/x-twitter?crc_token={CHOSEN}"));
+    let token = Signed::get(&format!("acme/x-twitter?crc_token={CHOSEN}"), &[]);
     let signature = answered(&gateway, token, "/response_token").await;
     assert!(signature.starts_with("sha256="), "{signature:?}");
     forge(
@@ -115,17 +94,19 @@ async fn an_answer_to_a_handshake_signs_no_event() {
     forge("smartcar", ("sc-signature", &signature), CHOSEN.into());
 
     // LinkedIn signs a fixed prefix followed by the body, and an attacker could put that prefix in a challenge.
-    let challenge = get(&format!(
-        "acme/linkedin?challengeCode=hmacsha256%3D{CHOSEN}"
-    ));
+    let challenge = Signed::get(
+        &format!("acme/linkedin?challengeCode=hmacsha256%3D{CHOSEN}"),
+        &[],
+    );
     let signature = answered(&gateway, challenge, "/challengeResponse").await;
     forge("linkedin", ("x-li-signature", &signature), CHOSEN.into());
 
-    let answer = send(
-        &gateway,
-        &get(&format!("acme/braintree?bt_challenge={CHOSEN}")),
-    )
-    .await;
+    let answer = gateway
+        .send(&Signed::get(
+            &format!("acme/braintree?bt_challenge={CHOSEN}"),
+            &[],
+        ))
+        .await;
     let pair = String::from_utf8_lossy(&answer.body).replace('|', "%7C");
     assert!(pair.starts_with("pk%7C"), "{answer:?}");
     forge(
@@ -149,10 +130,10 @@ async fn an_answer_to_a_handshake_signs_no_event() {
 /// events.
 #[tokio::test]
 async fn a_flood_of_handshakes_is_told_to_come_again_and_events_pass() {
-    let gateway = with(site(), "slack", "").start().await.unwrap();
+    let gateway = with(site(), "slack", "").serve().await;
     let body = r#"{"type":"url_verification","challenge":"c"}"#;
     let signed = |body: &str| {
-        let at = seconds();
+        let at = sign::timestamp();
         let signature = hmac_sha256_hex(KEY, &[format!("v0:{at}:{body}").as_bytes()]);
         let headers = [
             JSON,
@@ -164,14 +145,14 @@ async fn a_flood_of_handshakes_is_told_to_come_again_and_events_pass() {
     let mut to = Connection::to(gateway.ingress);
     let mut refused = 0;
     for _ in 0..200 {
-        let answer = to.deliver(&signed(body)).await.unwrap();
+        let answer = to.send(&signed(body)).await;
         assert!([200, 429].contains(&answer.status), "{answer:?}");
         refused += u32::from(answer.status == 429 && answer.retry_after.is_some());
     }
     // The exact number of rejections depends on how long the requests took.
     assert!(refused > 0, "all were answered");
     let event = r#"{"type":"event_callback","event_id":"Ev1","event":{"type":"message"}}"#;
-    assert_eq!(to.deliver(&signed(event)).await.unwrap().status, 202);
+    to.assert_status(&signed(event), 202).await;
     gateway.terminate().await.unwrap();
 }
 
@@ -180,8 +161,8 @@ async fn a_flood_of_handshakes_is_told_to_come_again_and_events_pass() {
 #[tokio::test]
 async fn signed_bytes_that_are_cut_elsewhere_are_no_event() {
     let site = with(with(site(), "oura", ""), "plivo", "");
-    let gateway = site.start().await.unwrap();
-    let at = seconds();
+    let gateway = site.serve().await;
+    let at = sign::timestamp();
     let body = r#"{"event_type":"sleep","object_id":"1","text":"x"}"#;
     let signature = hmac_sha256_hex(KEY, &[at.as_bytes(), body.as_bytes()]).to_uppercase();
     let oura = |at: &str, body: &str| {
@@ -215,7 +196,7 @@ async fn an_older_signature_is_taken_only_where_the_source_says_so() {
     let old = "[tenants.acme.sources.old]\nplugin = \"hubspot\"\nsecrets.secret = [\"file:hubspot.secret.0.key\"]\n\
                public_url = \"https://hooks.example/in/acme/hubspot\"\noptions.older_signatures = \"true\"\n";
     let site = with(with(site(), "plivo", ""), "hubspot", old);
-    let gateway = site.start().await.unwrap();
+    let gateway = site.serve().await;
     // This signature does not cover the body, so once captured it is valid for any body.
     let signature = hmac_sha256_base64(KEY.as_bytes(), &[format!("{URL}/plivo7").as_bytes()]);
     let headers = [
@@ -248,8 +229,8 @@ async fn an_unsigned_id_beside_a_signed_one_makes_no_second_event() {
         &secrets,
         "key_forms.signing_token = \"raw\"\n",
     );
-    let gateway = site.unwrap().start().await.unwrap();
-    let (at, body) = (seconds(), r#"{"project":{"id":1}}"#);
+    let gateway = site.serve().await;
+    let (at, body) = (sign::timestamp(), r#"{"project":{"id":1}}"#);
     let signed = format!("msg_1.{at}.{body}");
     let signature = format!(
         "v1,{}",
@@ -265,8 +246,8 @@ async fn an_unsigned_id_beside_a_signed_one_makes_no_second_event() {
         ];
         Signed::post("acme/gitlab", &headers, body)
     };
-    assert_eq!(send(&gateway, &with_key("a")).await.status, 202);
-    let answer = send(&gateway, &with_key("b")).await;
+    gateway.assert_status(&with_key("a"), 202).await;
+    let answer = gateway.send(&with_key("b")).await;
     assert_eq!((answer.status, answer.duplicate), (200, true), "{answer:?}");
     gateway.terminate().await.unwrap();
 }
@@ -282,7 +263,7 @@ async fn a_gitlab_source_that_takes_the_weaker_proof_beside_the_stronger_is_warn
     let forms = "key_forms.signing_token = \"raw\"\n";
     let says = async |secrets: &[(&str, &[u8])], option: &str| {
         let site = site().source("gitlab", "gitlab", secrets, &format!("{forms}{option}"));
-        let (is_taken, said) = site.unwrap().check().await.unwrap();
+        let (is_taken, said) = site.check().await;
         assert!(is_taken, "{said}");
         said.contains("can leave the signature out and forge events")
     };
@@ -342,16 +323,16 @@ async fn a_token_is_in_no_message_wherever_the_delivery_carried_it() {
             place => ("token", format!("options.token = \"{place}\"\n")),
         };
         let secrets = [("secret", token.as_bytes())];
-        site = site.source(name, plugin, &secrets, &lines).unwrap();
+        site = site.source(name, plugin, &secrets, &lines);
     }
-    let gateway = site.start().await.unwrap();
+    let gateway = site.serve().await;
     for (name, _, header, query, body) in &places {
         let delivery = Signed::post(&format!("acme/{name}{query}"), &[*header], body.clone());
-        let answer = send(&gateway, &delivery).await;
+        let answer = gateway.send(&delivery).await;
         let status = if *name == "flutterwave-v3" { 200 } else { 202 };
         assert_eq!((answer.status, answer.duplicate), (status, false), "{name}");
     }
-    let events = gateway.events().await.unwrap();
+    let events = gateway.queued().await;
     assert_eq!(events.len(), places.len());
     let is_whole = |event: &Value| event["body"].as_str().unwrap().contains("a%40b+c");
     assert!(events.iter().any(is_whole), "more than the token is masked");
@@ -363,15 +344,15 @@ async fn a_token_is_in_no_message_wherever_the_delivery_carried_it() {
             "it does not say that its body is unsigned: {text}"
         );
     }
-    assert!(gateway.terminate().await.unwrap().success());
-    assert!(!site.log().unwrap().contains("t0ken"));
+    gateway.stop().await;
+    assert!(!site.log().contains("t0ken"));
 }
 
 /// RFC 7515, 4.1.11: a recipient that does not understand a critical extension must reject the token.
 #[tokio::test]
 async fn a_token_with_an_unknown_critical_extension_is_refused() {
     let options = "options.token = \"header:X-Plain\"\noptions.algorithms = \"HS256\"\noptions.id = \"claim:/jti\"\n";
-    let gateway = with(site(), "jwt", options).start().await.unwrap();
+    let gateway = with(site(), "jwt", options).serve().await;
     let token = |header: &Value, id: &str| {
         let claims = json!({"jti": id, "exp": SystemClock.wall_ms() / 1000 + 60});
         let parts = [header.to_string(), claims.to_string()];
@@ -395,7 +376,7 @@ async fn a_token_with_an_unknown_critical_extension_is_refused() {
         &[token(&json!({"alg": "HS256"}), "3")],
     )
     .await;
-    let event = gateway.events().await.unwrap()[0].to_string();
+    let event = gateway.queued().await[0].to_string();
     assert!(!event.contains("x-plain"), "good until it ends: {event}");
     gateway.terminate().await.unwrap();
 }

@@ -1,11 +1,6 @@
 //! Tests loading the configuration from S3 and secrets from Secrets Manager and Parameter Store, including when they
 //! change, are invalid or are unreachable.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "what helps a test fails as loudly as the test"
-)]
-
 pub mod account;
 mod destinations;
 mod newline;
@@ -13,14 +8,15 @@ mod reload;
 mod sso;
 mod worker;
 
+use account::{Account, OBJECT, readyz};
 use hookgate_backends::proxy::{Fault, Plan};
 use hookgate_tests::gateway::Gateway;
+use hookgate_tests::poll::until;
 use hookgate_tests::provider::Connection;
 use rustix::process::Signal;
 use serde_json::json;
 
-use crate::world::{self, until};
-use account::{Account, OBJECT, readyz};
+use crate::world;
 
 const OLD: &str = "hush-the-secret-before-it";
 const NEW: &str = "hush-the-secret-after-it";
@@ -44,7 +40,7 @@ async fn status(gateway: &Gateway, tenant: usize, secret: &str) -> u16 {
         Connection::to(gateway.ingress),
         world::order(&source, secret, &id, "c", ""),
     );
-    to.deliver(&order).await.unwrap().status
+    to.send(&order).await.status
 }
 
 async fn comes_to_take(gateway: &Gateway, tenant: usize, secret: &str) {
@@ -54,14 +50,11 @@ async fn comes_to_take(gateway: &Gateway, tenant: usize, secret: &str) {
 
 async fn recovers(gateway: &Gateway) {
     until("all is well again", async || {
-        let says = readyz(gateway).await;
+        let says = gateway.readiness().await;
         says["ready"] == true && says["troubles"] == json!([]) && says["refused_change"].is_null()
     })
     .await;
-    assert_eq!(
-        gateway.metric("hookgate_refresh_troubles").await.unwrap(),
-        0
-    );
+    gateway.assert_metric("hookgate_refresh_troubles", 0).await;
 }
 
 #[tokio::test]
@@ -114,7 +107,7 @@ async fn the_last_good_object_serves_while_s3_is_away_or_slow() {
     // The gateway also runs in a different region than the bucket.
     let mut command = aws.command("serve");
     command.env("AWS_REGION", "eu-west-1");
-    let gateway = Gateway::spawn(command, aws.directory.path()).await.unwrap();
+    let gateway = Gateway::launch(command, aws.directory.path()).await;
     let before = aws.proxy.replies();
     until("it has asked again", async || {
         aws.proxy.replies() > before + 5
@@ -134,10 +127,7 @@ async fn the_last_good_object_serves_while_s3_is_away_or_slow() {
     gateway.kill().await.unwrap();
     let gateway = aws.serve().await;
     assert!(aws.tells(&gateway, "troubles", OBJECT).await);
-    assert_eq!(
-        gateway.metric("hookgate_refresh_troubles").await.unwrap(),
-        1
-    );
+    gateway.assert_metric("hookgate_refresh_troubles", 1).await;
     assert_eq!(status(&gateway, 0, OLD).await, 202);
     aws.upload(&config(&["env:SECRET"; 2])).await;
     aws.proxy.set(Plan::healthy());
@@ -149,7 +139,7 @@ async fn the_last_good_object_serves_while_s3_is_away_or_slow() {
     let in_the_way = aws.directory.path().join("file");
     std::fs::write(&in_the_way, "").unwrap();
     command.env("HOOKGATE_CONFIG_CACHE", "file/copies");
-    let gateway = Gateway::spawn(command, aws.directory.path()).await.unwrap();
+    let gateway = Gateway::launch(command, aws.directory.path()).await;
     assert!(
         aws.tells(&gateway, "troubles", "set HOOKGATE_CONFIG_CACHE")
             .await

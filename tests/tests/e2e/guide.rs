@@ -5,9 +5,10 @@ use std::path::Path;
 use std::process::Output;
 
 use hookgate_tests::gateway::{self, Gateway};
+use hookgate_tests::poll::until;
 use tokio::process::Command;
 
-use crate::world::{self, blocks, port, until};
+use crate::world::{self, blocks, port};
 
 const GUIDE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/guides/plugins.md");
 
@@ -56,7 +57,7 @@ async fn every_command_of_the_guide_works_and_ends_in_accepted_deliveries() {
     let at = world::directory();
     let file = at.path().join("hookgate.toml");
     fs::write(file, config(port(), port())).expect("a configuration");
-    let gateway = Gateway::start(at.path(), &[]).await.expect("a gateway");
+    let gateway = Gateway::serve(at.path(), &[]).await;
     let blocks = blocks(&page, "sh");
     assert_eq!(blocks.len(), 5, "{blocks:?}");
     for block in &blocks {
@@ -71,7 +72,7 @@ async fn every_command_of_the_guide_works_and_ends_in_accepted_deliveries() {
         let output = run(block, at.path()).await;
         assert!(output.status.success(), "{block}\n{}", said(&output));
     }
-    let events = gateway.events().await.expect("the queue");
+    let events = gateway.queued().await;
     for source in ["/shop/acme", "/shop/lighthouse"] {
         let from = |event: &serde_json::Value| event["attributes"]["ce-source"] == source;
         assert!(events.iter().any(from), "{source}: {events:?}");

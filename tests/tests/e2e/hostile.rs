@@ -6,7 +6,9 @@ mod frames;
 use std::path::Path;
 use std::sync::Arc;
 
+use frames::Frame;
 use hookgate_tests::gateway::{self, Gateway};
+use hookgate_tests::poll::{DEADLINE, until};
 use hookgate_tests::provider::{Connection, Signed};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tempfile::TempDir;
@@ -15,23 +17,20 @@ use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use crate::world::{self, DEADLINE};
-use frames::Frame;
+use crate::world;
 
 const SECRET: &str = "a secret that only this test knows";
 const MIB: usize = 1 << 20;
 
 async fn start(directory: &Path) -> Gateway {
-    let started = Gateway::start(directory, &[("SECRET", SECRET)]).await;
-    started.unwrap_or_else(|error| panic!("no start: {error}"))
+    Gateway::serve(directory, &[("SECRET", SECRET)]).await
 }
 
 /// Starts a gateway with the lines `server` added to its `[server]` section, and warms it up with one delivery.
 async fn gateway(server: &str) -> (TempDir, Gateway) {
-    let directory = world::directory();
     let head = world::head().replace("[server]\n", &format!("[server]\n{server}\n"));
     let config = head + &world::orders("acme", "orders", "SECRET");
-    world::configure(directory.path(), &config).expect("a configuration is written");
+    let directory = world::configured(&config);
     let gateway = start(directory.path()).await;
     assert_eq!(status(&gateway, "warm").await, 202);
     (directory, gateway)
@@ -141,7 +140,7 @@ async fn streams_that_are_reset_once_they_are_read_leave_nothing_behind() {
                 .write_all(&bytes)
                 .await
                 .expect("the gateway reads on");
-            world::until(
+            until(
                 "the streams have their memory, or gave it back",
                 async || gateway.metric("hookgate_in_flight_bytes").await.ok() == Some(holds),
             )
@@ -264,7 +263,7 @@ async fn a_thousand_slow_and_endless_connections_cost_little_and_keep_nobody_out
     }
     // Open the slow connections before starting the endless clients, which use up the CPU. The slow connections must
     // all be open at the same time, and they soon time out.
-    world::until("the slow connections are open", async || {
+    until("the slow connections are open", async || {
         let open = gateway
             .metric("hookgate_connections")
             .await
@@ -330,9 +329,8 @@ async fn ten_thousand_idle_connections_cost_little_and_make_room_for_the_next() 
 
 #[tokio::test]
 async fn where_files_run_out_idle_connections_make_room_too() {
-    let directory = world::directory();
     let config = world::head() + &world::orders("acme", "orders", "SECRET");
-    world::configure(directory.path(), &config).expect("a configuration is written");
+    let directory = world::configured(&config);
     let mut command = tokio::process::Command::new("sh");
     command
         .args(["-c", "ulimit -n 164 && exec \"$0\" serve"])
@@ -340,8 +338,7 @@ async fn where_files_run_out_idle_connections_make_room_too() {
         .current_dir(directory.path())
         .env("SECRET", SECRET)
         .kill_on_drop(true);
-    let gateway = Gateway::spawn(command, directory.path()).await;
-    let gateway = gateway.unwrap_or_else(|error| panic!("no start: {error}"));
+    let gateway = Gateway::launch(command, directory.path()).await;
     let _open = idle(&gateway, 300).await;
     assert_eq!(status(&gateway, "more").await, 202);
 }

@@ -1,11 +1,6 @@
 //! Tests JSON Web Signatures against the real gateway: a signature with a detached payload, and a signature that
 //! includes its certificate chain.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "what helps a test fails as loudly as the test"
-)]
-
 use data_encoding::{BASE64, BASE64URL_NOPAD, HEXLOWER};
 use hookgate_tests::gateway::Gateway;
 use hookgate_tests::provider::{Connection, Signed};
@@ -43,9 +38,8 @@ fn token(key: &KeyPair, header: &Value, payload: &str) -> [String; 3] {
 }
 
 async fn gateway(source: &str, public_key: &str) -> (Gateway, tempfile::TempDir) {
-    let directory = world::directory();
     let config = world::head() + "\n[tenants.acme.sources.jose]\nplugin = \"jwt\"\n" + source;
-    world::configure(directory.path(), &config).unwrap();
+    let directory = world::configured(&config);
     let plugin = world::plugin("jwt");
     let beside = directory.path().join("plugins/jwt.wasm");
     std::os::unix::fs::symlink(plugin, beside).unwrap();
@@ -57,7 +51,7 @@ async fn gateway(source: &str, public_key: &str) -> (Gateway, tempfile::TempDir)
 async fn deliver(gateway: &Gateway, all: &[(&str, Signed, (u16, bool))]) {
     let mut to = Connection::to(gateway.ingress);
     for (what, signed, expected) in all {
-        let answer = to.deliver(signed).await.unwrap();
+        let answer = to.send(signed).await;
         assert_eq!(
             (answer.status, answer.duplicate),
             *expected,

@@ -5,11 +5,6 @@
 //! Everything else is as in production: TLS, the allow list, the cache, and running the plugin again after its key has
 //! been fetched.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "what helps a test fails as loudly as the test"
-)]
-
 use std::collections::HashMap;
 use std::fs;
 use std::sync::{Arc, Mutex};
@@ -17,7 +12,9 @@ use std::sync::{Arc, Mutex};
 use data_encoding::{BASE64, BASE64URL_NOPAD};
 use hookgate::http::client;
 use hookgate_process::clock::{Clock as _, SystemClock};
+use hookgate_tests::assert::assert_contains;
 use hookgate_tests::gateway::{self, Gateway};
+use hookgate_tests::poll::until;
 use hookgate_tests::provider::{Answer, Connection, Signed};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 use ring::rand::SystemRandom;
@@ -190,21 +187,17 @@ fn at(path: &str) -> String {
 /// Starts a gateway with an SNS source that fetches certificates from the mock server.
 async fn gateway(sns: &Arc<KeySite>) -> (Gateway, tempfile::TempDir) {
     let (address, authority) = serve(HOST, Arc::clone(sns)).await;
-    let directory = world::directory();
     let config = format!(
         "{}\n[fetch]\ncertificate_authorities = \"authority.pem\"\naddresses.\"{HOST}\" = \"{address}\"\n\n\
          [tenants.acme.sources.sns]\nplugin = \"aws-sns\"\nkey_hosts = [\"{HOST}\"]\noptions.topics = \"{TOPICS}\"\n\
          max_age = \"23days\"\n",
         world::head()
     );
-    world::configure(directory.path(), &config).unwrap();
+    let directory = world::configured(&config);
     fs::write(directory.path().join("authority.pem"), authority).unwrap();
     let link = directory.path().join("plugins/aws-sns.wasm");
     std::os::unix::fs::symlink(world::plugin("aws-sns"), link).unwrap();
-    (
-        Gateway::start(directory.path(), &[]).await.unwrap(),
-        directory,
-    )
+    (Gateway::serve(directory.path(), &[]).await, directory)
 }
 
 #[tokio::test]
@@ -215,7 +208,7 @@ async fn plugin_test_fetches_the_certificate_of_a_recorded_delivery() {
     let (here, to) = (directory.path(), format!("--to http://{}", gateway.ingress));
     let (_recorder, recorder) = develop::record(here, &to).await;
     let signed = notification("n-1", &at(GOOD));
-    let answer = Connection::to(recorder).deliver(&signed).await.unwrap();
+    let answer = Connection::to(recorder).send(&signed).await;
     assert_eq!(answer.status, 202);
     let (code, said) = develop::said(here, "plugin test aws-sns --vectors deliveries").await;
     assert!(code == 0 && said.contains("accepted n-1"), "{said}");
@@ -227,7 +220,7 @@ async fn sns_is_verified_by_certificates_that_are_fetched_and_its_subscription_i
     let sns = Arc::new(KeySite::default());
     let (gateway, _directory) = gateway(&sns).await;
     let mut to = Connection::to(gateway.ingress);
-    let mut send = async |signed: &Signed| -> Answer { to.deliver(signed).await.unwrap() };
+    let mut send = async |signed: &Signed| -> Answer { to.send(signed).await };
 
     // When the certificate host returns an error, the sender is asked to retry.
     sns.has(GOOD, 503, "");
@@ -260,15 +253,9 @@ async fn sns_is_verified_by_certificates_that_are_fetched_and_its_subscription_i
     // A subscription is confirmed before the gateway responds, and never through a URL on a foreign host.
     sns.has(GOOD, 200, CERTIFICATE);
     let confirm = "/?Action=ConfirmSubscription&Token=2336412f37";
-    world::until("the failure is no longer remembered", || {
+    until("the failure is no longer remembered", || {
         let signed = notification("n-4", &at(GOOD));
-        async move {
-            Connection::to(gateway.ingress)
-                .deliver(&signed)
-                .await
-                .unwrap()
-                .is_promise()
-        }
+        async move { gateway.send(&signed).await.is_promise() }
     })
     .await;
     assert_eq!(
@@ -288,11 +275,7 @@ async fn sns_is_verified_by_certificates_that_are_fetched_and_its_subscription_i
     sns.has(confirm, 200, "<ConfirmSubscriptionResponse/>");
     assert_eq!(send(&subscription(&at(confirm))).await.status, 200);
     assert_eq!(sns.asked(confirm), 2);
-    assert_eq!(
-        gateway.events().await.unwrap().len(),
-        2,
-        "handshakes are no events"
-    );
+    assert_eq!(gateway.queued().await.len(), 2, "handshakes are no events");
     let fetched = gateway
         .metric("hookgate_key_fetches_total{result=\"ok\"}")
         .await
@@ -308,7 +291,7 @@ async fn what_sns_signs_line_by_line_holds_no_control_character() {
     sns.has(OTHER, 200, CERTIFICATE);
     let (gateway, _directory) = gateway(&sns).await;
     let mut to = Connection::to(gateway.ingress);
-    let mut send = async |signed: &Signed| -> Answer { to.deliver(signed).await.unwrap() };
+    let mut send = async |signed: &Signed| -> Answer { to.send(signed).await };
     // An attacker gets a message signed for their own topic, with the remaining fields embedded in its text, and then
     // splits it so that it appears to come from our topic.
     let recut = [
@@ -392,16 +375,16 @@ async fn a_source_that_takes_every_googles_customer_is_told_of_and_one_that_name
             world::head()
         )
     };
-    let directory = world::directory();
-    world::configure(directory.path(), &config("")).unwrap();
+
+    let directory = world::configured(&config(""));
     fs::write(directory.path().join("authority.pem"), authority).unwrap();
     for file in ["jwt.wasm", "google-pubsub.json"] {
         let from = gateway::plugins().join(file).canonicalize().unwrap();
         std::os::unix::fs::symlink(from, directory.path().join("plugins").join(file)).unwrap();
     }
-    let gateway = Gateway::start(directory.path(), &[]).await.unwrap();
+    let gateway = Gateway::serve(directory.path(), &[]).await;
     let mut to = Connection::to(gateway.ingress);
-    let mut send = async |signed: Signed| to.deliver(&signed).await.unwrap().status;
+    let mut send = async |signed: Signed| to.send(&signed).await.status;
     let (own, stranger) = ("push@ours.example", "push@theirs.example");
     assert_eq!(send(push("1", "orders", stranger)).await, 202);
 
@@ -410,12 +393,11 @@ async fn a_source_that_takes_every_googles_customer_is_told_of_and_one_that_name
     let checked = command.args(["check", "--offline"]).output().await.unwrap();
     let said = String::from_utf8_lossy(&checked.stdout).into_owned();
     assert!(checked.status.success(), "it is a warning: {said}");
-    assert!(
-        said.contains(FORGEABLE) && said.contains("options.email"),
-        "{said}"
-    );
+    assert_contains(&said, FORGEABLE);
+    assert_contains(&said, "options.email");
     let log = fs::read_to_string(directory.path().join("log")).unwrap();
-    assert!(log.contains(FORGEABLE) && log.contains("email"), "{log}");
+    assert_contains(&log, FORGEABLE);
+    assert_contains(&log, "email");
     let (status, ready) = client::get(gateway.admin, "/readyz").await.unwrap();
     let ready: serde_json::Value = serde_json::from_slice(&ready).unwrap();
     let told = ready["forgeable_sources"][0].to_string();
@@ -423,22 +405,19 @@ async fn a_source_that_takes_every_googles_customer_is_told_of_and_one_that_name
         status.is_success() && told.contains("pubsub") && told.contains(FORGEABLE),
         "{ready}"
     );
-    assert_eq!(
-        gateway.metric("hookgate_sources_forgeable").await.unwrap(),
-        1
-    );
+    gateway.assert_metric("hookgate_sources_forgeable", 1).await;
 
     // Once the source names its own account, tokens for other accounts are rejected.
     let named = config(&format!("options.email = \"{own}\"\n"));
     fs::write(directory.path().join("hookgate.toml"), named).unwrap();
-    world::until("the account counts", async || {
+    until("the account counts", async || {
         gateway.metric("hookgate_sources_forgeable").await.unwrap() == 0
     })
     .await;
     assert_eq!(send(push("2", "orders", stranger)).await, 401);
     assert_eq!(send(push("3", "others", own)).await, 401);
     assert_eq!(send(push("4", "orders", own)).await, 202);
-    assert_eq!(gateway.events().await.unwrap().len(), 2);
+    assert_eq!(gateway.queued().await.len(), 2);
     gateway.terminate().await.unwrap();
 }
 
@@ -455,8 +434,8 @@ async fn truelayer_is_verified_by_the_sources_key_set_for_its_path_and_with_its_
     let fetch = format!(
         "\n[fetch]\ncertificate_authorities = 'authority.pem'\naddresses.'{LIVE}' = '{address}'\n"
     );
-    let mut site = hookgate_tests::site::Site::new(&(world::head() + &fetch)).unwrap();
-    fs::write(site.path().join("authority.pem"), authority).unwrap();
+    let mut site = hookgate_tests::site::Site::new(&(world::head() + &fetch));
+    site.write("authority.pem", authority);
     let hosts = format!("key_hosts = ['{LIVE}']");
     let any_age = format!("{hosts}\nmax_age = '100years'");
     let sources = [
@@ -469,17 +448,12 @@ async fn truelayer_is_verified_by_the_sources_key_set_for_its_path_and_with_its_
     for (name, path, more, _) in sources {
         let lines =
             format!("public_url = 'https://a.test/{path}'\noptions.token_parameter = 't'\n{more}");
-        site = site
-            .source(name, "truelayer", &[("token", TOKEN.as_bytes())], &lines)
-            .unwrap();
+        site = site.source(name, "truelayer", &[("token", TOKEN.as_bytes())], &lines);
     }
-    let (_, said) = site.check().await.unwrap();
-    assert!(
-        said.contains("hostless.key_hosts: this key is missing"),
-        "{said}"
-    );
+    let (_, said) = site.check().await;
+    assert_contains(&said, "hostless.key_hosts: this key is missing");
 
-    let gateway = site.start().await.unwrap();
+    let gateway = site.serve().await;
     let headers = vector["headers"].as_object().unwrap().iter();
     let headers: Vec<_> = headers
         .map(|(name, value)| (&**name, value.as_str().unwrap()))
@@ -490,11 +464,7 @@ async fn truelayer_is_verified_by_the_sources_key_set_for_its_path_and_with_its_
             &headers,
             vector["body"].as_str().unwrap().to_owned(),
         );
-        Connection::to(gateway.ingress)
-            .deliver(&signed)
-            .await
-            .unwrap()
-            .status
+        gateway.status_of(&signed).await
     };
     assert_eq!(send("acme/plain").await, 401);
     assert_eq!(send("acme/plain?t=another").await, 401);
@@ -505,8 +475,8 @@ async fn truelayer_is_verified_by_the_sources_key_set_for_its_path_and_with_its_
             "{name}"
         );
     }
-    let events = gateway.events().await.unwrap();
+    let events = gateway.queued().await;
     assert_eq!(events.len(), 2);
     assert_eq!(events[0]["attributes"]["ce-id"], vector["event_id"]);
-    assert!(!format!("{events:?}{}", site.log().unwrap()).contains(TOKEN));
+    assert!(!format!("{events:?}{}", site.log()).contains(TOKEN));
 }

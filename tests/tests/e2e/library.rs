@@ -4,11 +4,6 @@
 //! The tests do not depend on any signature scheme: each sample is signed by observing what its plugin verifies.
 //! `gateway/tests/it/facts.rs` tests what each signature covers.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "what helps a test fails as loudly as the test"
-)]
-
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::sync::Arc;
@@ -245,7 +240,7 @@ async fn gateway(providers: &[Provider]) -> (Gateway, tempfile::TempDir) {
     let plugins = gateway::plugins().canonicalize().unwrap();
     std::os::unix::fs::symlink(plugins, directory.path().join("plugins")).unwrap();
     let secret = [("ITS_SECRET", SECRET)];
-    let gateway = Gateway::start(directory.path(), &secret).await.unwrap();
+    let gateway = Gateway::serve(directory.path(), &secret).await;
     (gateway, directory)
 }
 
@@ -270,13 +265,13 @@ async fn every_providers_retry_is_one_event_and_its_nearest_sibling_another() {
         let name = &provider.manifest().name;
         let now = SystemClock.wall_ms();
         let first = provider.sign("evt_1", now - 2000, None).unwrap();
-        let answer = to.deliver(&sent(first.clone())).await.unwrap();
+        let answer = to.send(&sent(first.clone())).await;
         if !is_new(&answer) {
             wrong.push(format!("{name}: the first: {answer:?}"));
             continue;
         }
         let retry = provider.retry(&first, "evt_1", now);
-        let answer = to.deliver(&sent(retry)).await.unwrap();
+        let answer = to.send(&sent(retry)).await;
         if !answer.is_promise() || answer.duplicate == provider.manifest().thin {
             wrong.push(format!("{name}: the retry: {answer:?}"));
         }
@@ -287,7 +282,7 @@ async fn every_providers_retry_is_one_event_and_its_nearest_sibling_another() {
             .then_some(("id".to_owned(), renamed));
         let all = provider.siblings(&first, "evt_2", now);
         for (at, sibling) in renamed.into_iter().chain(all) {
-            let answer = to.deliver(&sent(sibling)).await.unwrap();
+            let answer = to.send(&sent(sibling)).await;
             // A rejection is acceptable here, because the changed value may have a meaning to the signature scheme or
             // the plugin.
             let is_swallowed = answer.is_promise() && answer.duplicate;

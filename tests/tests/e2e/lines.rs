@@ -4,7 +4,9 @@
 use std::fmt::Write as _;
 use std::time::Duration;
 
+use hookgate_tests::assert::assert_contains;
 use hookgate_tests::gateway::{self, Gateway};
+use hookgate_tests::poll::{DEADLINE, until};
 use hookgate_tests::{raw, sign};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -29,21 +31,19 @@ async fn rig(level: &str) -> Rig {
 }
 
 async fn limited(level: &str, limits: &str) -> Rig {
-    let directory = world::directory();
     let head = world::head().replace("[server]\n", &format!("[server]\n{limits}"));
     let timed = "options.timestamp = \"header:X-Time\"\noptions.signed = \"{timestamp}.{body}\"\n";
     let config = head
         + &world::orders("acme", "orders", "SECRET")
         + &world::orders("acme", "timed", "SECRET")
         + timed;
-    world::configure(directory.path(), &config).expect("a configuration");
+    let directory = world::configured(&config);
     let mut command = gateway::command(directory.path());
     command
         .arg("serve")
         .env("SECRET", SECRET)
         .env("RUST_LOG", level);
-    let gateway = Gateway::spawn(command, directory.path()).await;
-    let gateway = gateway.unwrap_or_else(|error| panic!("no start: {error}"));
+    let gateway = Gateway::launch(command, directory.path()).await;
     Rig { directory, gateway }
 }
 
@@ -114,12 +114,9 @@ async fn every_refusal_leaves_a_line_with_what_was_and_what_may_be() {
         "{unknown}"
     );
     let large = line(&log, "too large: refused with 413");
-    assert!(large.contains("size=65537 max_body=65536"), "{large}");
+    assert_contains(&large, "size=65537 max_body=65536");
     let wide = line(&log, "refused with 431");
-    assert!(
-        wide.contains("max_header_bytes=32768 max_headers=100"),
-        "{wide}"
-    );
+    assert_contains(&wide, "max_header_bytes=32768 max_headers=100");
     let read = wide
         .split(" read=")
         .nth(1)
@@ -127,15 +124,9 @@ async fn every_refusal_leaves_a_line_with_what_was_and_what_may_be() {
     let read: usize = read.unwrap().parse().unwrap();
     assert!((32 << 10..=201 << 10).contains(&read), "{wide}");
     let late = line(&log, "refused with 408");
-    assert!(
-        late.contains("read=3 announced=10 body_timeout=300ms"),
-        "{late}"
-    );
+    assert_contains(&late, "read=3 announced=10 body_timeout=300ms");
     let stale = line(&log, "kind=\"stale\"");
-    assert!(
-        stale.contains(" s more than `max_age` of 300 s allows"),
-        "{stale}"
-    );
+    assert_contains(&stale, " s more than `max_age` of 300 s allows");
 }
 
 #[tokio::test]
@@ -156,7 +147,7 @@ async fn too_many_requests_at_once_are_told_with_their_limit() {
     drop(slow);
     let log = rig.log().await;
     let line = line(&log, "too many requests at once: refused with 503");
-    assert!(line.contains("max_requests=1"), "{line}");
+    assert_contains(&line, "max_requests=1");
 }
 
 #[tokio::test]
@@ -174,8 +165,8 @@ async fn a_bad_signature_is_explained_where_that_is_cheap() {
         "with the key's form \\\"hex\\\"",
     ] {
         let rejected = line(&log, fits);
-        assert!(rejected.contains("kind=\"bad-signature\""), "{rejected}");
-        assert!(rejected.contains("would_fit="), "{rejected}");
+        assert_contains(&rejected, "kind=\"bad-signature\"");
+        assert_contains(&rejected, "would_fit=");
     }
     assert_eq!(log.matches("kind=\"bad-signature\"").count(), 4, "{log}");
     assert_eq!(log.matches("would_fit=").count(), 3, "{log}");
@@ -234,7 +225,7 @@ async fn closed_after(rig: &Rig, bytes: &[u8]) {
     let mut stream = stream.expect("a connection");
     // The gateway may reset a rejected connection at any time.
     let _ = stream.write_all(bytes).await;
-    let ended = timeout(world::DEADLINE, stream.read_to_end(&mut Vec::new()))
+    let ended = timeout(DEADLINE, stream.read_to_end(&mut Vec::new()))
         .await
         .is_ok();
     assert!(ended, "the connection stays open");
@@ -244,7 +235,7 @@ impl Rig {
     /// Waits until a log line contains `what`, and returns that line, which must be the only one.
     async fn awaited(&self, what: &str) -> String {
         let log = || std::fs::read_to_string(self.directory.path().join("log")).expect("a log");
-        world::until(what, async || log().contains(what)).await;
+        until(what, async || log().contains(what)).await;
         line(&log(), what).to_owned()
     }
 }
@@ -255,14 +246,14 @@ async fn a_connection_that_is_ended_before_its_request_leaves_a_line_and_a_probe
     drop(TcpStream::connect(rig.gateway.ingress).await.unwrap());
     closed_after(&rig, b"POST /in/acme/orders HTTP/1.1\r\n").await;
     let slow = rig.awaited("request headers timed out").await;
-    assert!(slow.contains("read=31 header_timeout=300ms"), "{slow}");
+    assert_contains(&slow, "read=31 header_timeout=300ms");
     assert_eq!(
         rig.post("/in/acme/orders", &[("X-Note", "\u{1b}[2J")], b"")
             .await,
         400
     );
     let malformed = rig.awaited("malformed HTTP").await;
-    assert!(malformed.contains("invalid HTTP header"), "{malformed}");
+    assert_contains(&malformed, "invalid HTTP header");
     let log = rig.log().await;
     assert_eq!(log.matches(" hookgate::http: ").count(), 2, "{log}");
     assert!(!log.contains('\u{1b}'), "{log}");
@@ -294,7 +285,7 @@ async fn one_connection_too_many_of_an_address_leaves_a_line() {
     let _first = TcpStream::connect(rig.gateway.ingress).await.unwrap();
     closed_after(&rig, b"").await;
     let line = rig.awaited("too many connections from one address").await;
-    assert!(line.contains("max_connections_per_address=1"), "{line}");
+    assert_contains(&line, "max_connections_per_address=1");
 }
 
 #[tokio::test]
@@ -302,15 +293,14 @@ async fn what_a_stranger_sends_is_logged_harmless_redacted_and_bounded() {
     // A terminal treats U+009B as the start of a control sequence, and U+202E reverses the text direction.
     const OBEYED: &str = "\u{9b}2J\u{202e}";
     for format in ["text", "json"] {
-        let directory = world::directory();
         let source =
             world::orders("acme", "orders", "SECRET") + "public_url = \"https://h.test/a\"\n";
-        world::configure(directory.path(), &(world::head() + &source)).unwrap();
+        let directory = world::configured(&(world::head() + &source));
         let mut command = gateway::command(directory.path());
         command
             .args(["serve", "--log-format", format])
             .env("SECRET", SECRET);
-        let gateway = Gateway::spawn(command, directory.path()).await.unwrap();
+        let gateway = Gateway::launch(command, directory.path()).await;
         let rig = Rig { directory, gateway };
         let end = format!("{OBEYED}{}?key={SECRET}", "x".repeat(5000));
         assert_eq!(rig.post(&format!("/{end}"), &[], b"").await, 404);

@@ -4,6 +4,8 @@
 //! The tests do not sleep to wait for something to happen. They poll for each condition, with a deadline that only a
 //! broken gateway reaches.
 
+#![allow(clippy::unwrap_used, reason = "a failed helper must fail its test")]
+
 mod backup;
 mod bodies;
 mod brokers;

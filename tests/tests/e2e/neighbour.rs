@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use hookgate::http::client;
 use hookgate_tests::gateway::Gateway;
+use hookgate_tests::poll::DEADLINE;
 use hookgate_tests::provider::{Connection, Signed};
 use rustix::process::Signal;
 use tokio::io::AsyncWriteExt as _;
@@ -17,7 +18,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use crate::world::{self, DEADLINE};
+use crate::world;
 
 const SECRET: &str = "00112233445566778899aabbccddeeff";
 const HOST: &str = "sns.eu-west-1.amazonaws.com";
@@ -25,11 +26,7 @@ const HOST: &str = "sns.eu-west-1.amazonaws.com";
 /// Returns a plugin that runs an infinite loop.
 fn endless() -> Vec<u8> {
     let manifest = r#"{"v":1,"name":"endless","version":"1"}"#;
-    let text = include_str!("../../guests/world.wat")
-        .replace("(;GUEST;)", include_str!("../../guests/spin.wat"))
-        .replace("(;MANIFEST;)", &format!("{manifest:?}"))
-        .replace("(;MANIFEST_LENGTH;)", &manifest.len().to_string());
-    wat::parse_str(text).expect("a component")
+    world::component(manifest, include_str!("../../guests/spin.wat"))
 }
 
 /// Returns an SNS notification with a certificate URL that the gateway has not seen before.
@@ -58,7 +55,6 @@ async fn a_tenant_that_takes_all_it_can_get_has_no_delivery_of_another_refused()
     // A key server that accepts connections and never responds.
     let silent = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = silent.local_addr().expect("its address");
-    let directory = world::directory();
     let config = world::head()
         + &format!("[fetch.addresses]\n\"{HOST}\" = \"{address}\"\n")
         + &world::orders("modest", "orders", "SECRET")
@@ -66,13 +62,12 @@ async fn a_tenant_that_takes_all_it_can_get_has_no_delivery_of_another_refused()
         + "\n[tenants.greedy.sources.endless]\nplugin = \"endless\"\n\
            [tenants.greedy.sources.sns]\nplugin = \"aws-sns\"\n\
            key_hosts = [\"sns.eu-west-1.amazonaws.com\"]\noptions.topics = \"arn:aws:sns:eu-west-1:123456789012:greedy\"\n";
-    world::configure(directory.path(), &config).expect("a configuration is written");
+    let directory = world::configured(&config);
     let plugins = directory.path().join("plugins");
     fs::write(plugins.join("endless.wasm"), endless()).expect("a plugin is written");
     std::os::unix::fs::symlink(world::plugin("aws-sns"), plugins.join("aws-sns.wasm"))
         .expect("a plugin is linked");
-    let gateway = Gateway::start(directory.path(), &[("SECRET", SECRET)]).await;
-    let gateway = gateway.unwrap_or_else(|error| panic!("no start: {error}"));
+    let gateway = Gateway::serve(directory.path(), &[("SECRET", SECRET)]).await;
 
     let (mut greedy, to) = (JoinSet::new(), gateway.ingress);
     for client in 0..8 {

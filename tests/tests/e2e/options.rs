@@ -5,7 +5,9 @@ use std::path::Path;
 
 use data_encoding::BASE64URL_NOPAD;
 use hookgate::http::client;
+use hookgate_tests::cli;
 use hookgate_tests::gateway::{self, Gateway};
+use hookgate_tests::poll::until;
 use hookgate_tests::provider::{Connection, Signed};
 use hookgate_tests::sign;
 use hookgate_tests::site::Site;
@@ -20,16 +22,12 @@ const SECRET: &str = "a secret that only this test knows";
 async fn check(directory: &Path) -> (Option<i32>, String) {
     let mut command = gateway::command(directory);
     command.args(["check", "--offline"]).env("SECRET", SECRET);
-    let output = command.output().await.expect("it runs");
-    (
-        output.status.code(),
-        String::from_utf8_lossy(&output.stdout).into_owned(),
-    )
+    let output = cli::run(&mut command).await;
+    (output.code, output.stdout)
 }
 
 async fn start(directory: &Path) -> Gateway {
-    let gateway = Gateway::start(directory, &[("SECRET", SECRET)]).await;
-    gateway.unwrap_or_else(|error| panic!("no start: {error}"))
+    Gateway::serve(directory, &[("SECRET", SECRET)]).await
 }
 
 /// Returns the configuration of an `hmac` source, with one option replaced or added by the line `option`.
@@ -92,17 +90,15 @@ async fn nonsense_is_told_with_what_was_meant_and_costs_no_delivery() {
             false,
         ),
     ];
-    let directory = world::directory();
     let mut config = world::head() + &source("good", "");
     for (number, (option, ..)) in cases.iter().enumerate() {
         config += &source(&format!("bad-{number}"), option);
     }
-    world::configure(directory.path(), &config).unwrap();
+    let directory = world::configured(&config);
     let (code, said) = check(directory.path()).await;
     assert_eq!(code, Some(78), "{said}");
     let gateway = start(directory.path()).await;
-    let (_, ready) = client::get(gateway.admin, "/readyz").await.unwrap();
-    let ready: Value = serde_json::from_slice(&ready).unwrap();
+    let ready = gateway.readiness().await;
     let unavailable = ready["unavailable_sources"].as_array().unwrap();
     let mut connection = Connection::to(gateway.ingress);
     for (number, (option, says, is_dead)) in cases.iter().enumerate() {
@@ -114,13 +110,13 @@ async fn nonsense_is_told_with_what_was_meant_and_costs_no_delivery() {
         let is_unavailable = unavailable.iter().any(|source| source["source"] == *name);
         assert_eq!(is_unavailable, *is_dead, "{option}: {ready}");
         let order = world::order(&format!("acme/{name}"), SECRET, "o-1", "c-1", "");
-        let answer = connection.deliver(&order).await.unwrap();
+        let answer = connection.send(&order).await;
         let expected = if *is_dead { 503 } else { 202 };
         assert_eq!(answer.status, expected, "{option}: {answer:?}");
         assert_eq!(answer.retry_after.is_some(), *is_dead, "{option}");
     }
     let order = world::order("acme/good", SECRET, "o-1", "c-1", "");
-    assert_eq!(connection.deliver(&order).await.unwrap().status, 202);
+    connection.assert_status(&order, 202).await;
 }
 
 /// The public key of RFC 8032's first test.
@@ -128,7 +124,7 @@ const ED25519: &str = "11qYAYKxCrfVS/7TyWQHOg7hcvPapiMlrwIaaPcHURo=";
 
 /// Creates a site with a source `s-N` for each pair of plugin and options. Options are separated by `; `.
 fn site<'a>(sources: impl Iterator<Item = (&'a str, &'a str)>) -> Site {
-    let mut site = Site::new(&world::head()).expect("a site");
+    let mut site = Site::new(&world::head());
     for (number, (plugin, options)) in sources.enumerate() {
         let (secret, own) = match plugin {
             "signature" => (("public_key", ED25519), "options.header = 'X-Sig'"),
@@ -138,9 +134,7 @@ fn site<'a>(sources: impl Iterator<Item = (&'a str, &'a str)>) -> Site {
         let options = options.replace("; ", "\noptions.");
         let lines = format!("repeat = 'duplicate'\n{own}\noptions.{options}");
         let (name, secrets) = (format!("s-{number}"), [(secret.0, secret.1.as_bytes())]);
-        site = site
-            .source(&name, plugin, &secrets, &lines)
-            .expect("a source");
+        site = site.source(&name, plugin, &secrets, &lines);
     }
     site
 }
@@ -184,10 +178,9 @@ const HOPELESS: [(&str, &str, &str, &str); 23] = [
 #[tokio::test]
 async fn what_lets_nothing_pass_is_one_error_and_its_source_is_unavailable() {
     let site = site(HOPELESS.iter().map(|case| (case.0, case.1)));
-    let (_, said) = site.check().await.unwrap();
-    let gateway = site.start().await.unwrap();
-    let (_, ready) = client::get(gateway.admin, "/readyz").await.unwrap();
-    let ready: Value = serde_json::from_slice(&ready).unwrap();
+    let (_, said) = site.check().await;
+    let gateway = site.serve().await;
+    let ready = gateway.readiness().await;
     let unavailable = ready["unavailable_sources"].as_array().unwrap();
     assert_eq!(unavailable.len(), HOPELESS.len(), "{said}");
     assert!(
@@ -201,7 +194,7 @@ async fn what_lets_nothing_pass_is_one_error_and_its_source_is_unavailable() {
         let is_told = matches!(told[..], [one] if one.contains(" error: ") && one.contains(says));
         assert!(is_told, "{options}: {:?}", problems(&said, number));
         let delivery = Signed::post(&format!("acme/s-{number}"), &[], "{}");
-        let answer = connection.deliver(&delivery).await.unwrap();
+        let answer = connection.send(&delivery).await;
         assert_eq!(answer.status, 503, "{options}");
     }
 }
@@ -220,9 +213,9 @@ async fn what_works_in_spite_of_a_slip_is_a_warning_at_most() {
         ("probe = 'get'", true),
     ];
     let site = site(cases.iter().map(|case| ("hmac", case.0)));
-    let (is_good, said) = site.check().await.unwrap();
+    let (is_good, said) = site.check().await;
     assert!(is_good, "{said}");
-    let gateway = site.start().await.unwrap();
+    let gateway = site.serve().await;
     let mut connection = Connection::to(gateway.ingress);
     let now = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs();
     let body = format!(r#"{{"id":"1","state":"s","t":{now}}}"#);
@@ -233,7 +226,7 @@ async fn what_works_in_spite_of_a_slip_is_a_warning_at_most() {
         assert_eq!(told.len(), usize::from(is_warned), "{options}: {said}");
         let headers = [("X-Sig", signature.as_str())];
         let delivery = Signed::post(&format!("acme/s-{number}"), &headers, body.clone());
-        let answer = connection.deliver(&delivery).await.unwrap();
+        let answer = connection.send(&delivery).await;
         assert_eq!(answer.status, 202, "{options}");
     }
 }
@@ -242,9 +235,9 @@ async fn what_works_in_spite_of_a_slip_is_a_warning_at_most() {
 async fn tokens_and_their_times_may_be_in_one_of_several_places() {
     let jwt = "algorithms = 'HS256'; token = 'header:X-A|header:X-B'; timestamp = 'claim:/iat|claim:/nbf'";
     let site = site([("token", "token = 'header:X-A|header:X-B'"), ("jwt", jwt)].into_iter());
-    let (is_good, said) = site.check().await.unwrap();
+    let (is_good, said) = site.check().await;
     assert!(is_good, "{said}");
-    let gateway = site.start().await.unwrap();
+    let gateway = site.serve().await;
     let now = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs();
     let claims = format!(r#"{{"nbf":{now},"exp":{}}}"#, now + 300);
     let signed =
@@ -258,20 +251,19 @@ async fn tokens_and_their_times_may_be_in_one_of_several_places() {
         ("acme/s-1", &format!("{signed}.{mac}")),
     ] {
         let delivery = Signed::post(source, &[("X-B", token)], "{}");
-        let answer = connection.deliver(&delivery).await.unwrap();
+        let answer = connection.send(&delivery).await;
         assert_eq!(answer.status, 202, "{source}");
     }
 }
 
 #[tokio::test]
 async fn a_change_to_nonsense_is_refused_while_serving() {
-    let directory = world::directory();
     let config = world::head() + &source("orders", "");
-    world::configure(directory.path(), &config).unwrap();
+    let directory = world::configured(&config);
     let gateway = start(directory.path()).await;
     let bad = world::head() + &source("orders", "options.signed = \"{timestamp}.{body}\"");
     std::fs::write(directory.path().join("hookgate.toml"), bad).unwrap();
-    world::until("the change is refused", async || {
+    until("the change is refused", async || {
         let (_, ready) = client::get(gateway.admin, "/readyz")
             .await
             .expect("an answer");
@@ -282,17 +274,15 @@ async fn a_change_to_nonsense_is_refused_while_serving() {
     })
     .await;
     let order = world::order("acme/orders", SECRET, "o-1", "c-1", "");
-    let mut connection = Connection::to(gateway.ingress);
-    assert_eq!(connection.deliver(&order).await.unwrap().status, 202);
+    gateway.assert_status(&order, 202).await;
 }
 
 #[tokio::test]
 async fn a_source_with_all_kinds_of_options_is_tried_out_and_works() {
-    let directory = world::directory();
     let signed = "options.timestamp = \"header:X-Time\"\noptions.timestamp_unit = \"ms\"\n\
                   options.signed = \"{timestamp}:{header:X-Salt}:{body}\"\noptions.type = \"header:X-Kind\"";
     let config = world::head() + &source("orders", signed);
-    world::configure(directory.path(), &config).unwrap();
+    let directory = world::configured(&config);
     let (code, said) = check(directory.path()).await;
     assert_eq!(code, Some(0), "{said}");
     let gateway = start(directory.path()).await;
@@ -310,6 +300,5 @@ async fn a_source_with_all_kinds_of_options_is_tried_out_and_works() {
         ("X-Kind", "order.paid"),
     ];
     let order = Signed::post("acme/orders", &headers, body.to_owned());
-    let mut connection = Connection::to(gateway.ingress);
-    assert_eq!(connection.deliver(&order).await.unwrap().status, 202);
+    gateway.assert_status(&order, 202).await;
 }

@@ -1,10 +1,5 @@
 //! Tests large events and the spill, which both use the payload store.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "a failure in a helper is a failure of the test"
-)]
-
 pub mod backends;
 mod bad_objects;
 mod check;
@@ -23,11 +18,11 @@ mod spill;
 
 use std::fs;
 
-use hookgate_tests::gateway::Gateway;
-
-use crate::world::{self, until};
 use events::{accept, event, github, large_event, small_event, status};
-use site::Site;
+use hookgate_tests::gateway::Gateway;
+use site::AppSite;
+
+use crate::world;
 
 // Settings that the tests combine. They use dotted keys, so that their order does not matter.
 
@@ -43,23 +38,9 @@ pub const LISTEN: &str =
 pub const DELIVER: &str = "tenants.acme.destinations.app = { url = '@APPLICATION@', allow_private = true }\n\
     tenants.acme.routes = [{ to = ['app'] }]\nworker.visibility = '3s'\nretry = { first = '10ms', most = '100ms' }";
 
-/// Waits until a metric has this value.
-pub async fn shows(gateway: &Gateway, metric: &str, value: i64) {
-    let holds = async || gateway.metric(metric).await.ok() == Some(value);
-    until(&format!("{metric} is {value}"), holds).await;
-}
-
-/// Waits until the embedded queue is empty.
-async fn dequeued(gateway: &Gateway) {
-    until("the queue is empty", async || {
-        gateway.events().await.unwrap().is_empty()
-    })
-    .await;
-}
-
 /// Returns the ids of the events in the embedded queue, in order.
 async fn queued(gateway: &Gateway) -> Vec<String> {
-    let messages = gateway.events().await.unwrap();
+    let messages = gateway.queued().await;
     let ids = messages
         .iter()
         .map(|message| &message["attributes"]["ce-id"]);
@@ -70,9 +51,4 @@ async fn queued(gateway: &Gateway) -> Vec<String> {
 fn by_key(mut ids: Vec<String>) -> Vec<String> {
     ids.sort_by_key(|id| id.chars().next());
     ids
-}
-
-#[track_caller]
-pub fn assert_contains(text: &str, part: &str) {
-    assert!(text.contains(part), "no {part:?} in:\n{text}");
 }

@@ -3,11 +3,6 @@
 //!
 //! Afterwards, the queue must contain the events that the receivers in the report needed.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "what helps a test fails as loudly as the test"
-)]
-
 mod batches;
 mod causes;
 mod handshakes;
@@ -49,22 +44,7 @@ struct Row {
 }
 
 fn site() -> Site {
-    Site::new(&world::head()).unwrap()
-}
-
-async fn start(site: &Site) -> Gateway {
-    let started = site.start().await;
-    started.unwrap_or_else(|error| panic!("no start: {error}"))
-}
-
-/// Returns the current Unix time in seconds, as text.
-fn now() -> String {
-    (SystemClock.wall_ms() / 1000).to_string()
-}
-
-async fn deliver(gateway: &Gateway, delivery: &Signed) -> Answer {
-    let mut connection = Connection::to(gateway.ingress);
-    connection.deliver(delivery).await.unwrap()
+    Site::new(&world::head())
 }
 
 /// Returns a JSON POST request to a source.
@@ -91,7 +71,7 @@ fn github(source: &str, key: &str, id: &str, body: &str) -> Signed {
 
 /// Returns the messages of one source.
 async fn messages(gateway: &Gateway, source: &str) -> Vec<Value> {
-    let all = gateway.events().await.unwrap();
+    let all = gateway.queued().await;
     let source = format!("/acme/{source}");
     all.into_iter()
         .filter(|event| event["attributes"]["ce-source"] == source.as_str())
@@ -121,16 +101,14 @@ async fn each_is_in_the_queue(rows: &[Row]) {
     for row in rows {
         let secrets = row.secrets.iter().map(|(name, value)| (*name, &**value));
         let secrets: Vec<_> = secrets.collect();
-        site = site
-            .source(row.source, row.plugin, &secrets, row.lines)
-            .unwrap();
+        site = site.source(row.source, row.plugin, &secrets, row.lines);
     }
-    let gateway = start(&site).await;
+    let gateway = site.serve().await;
     let mut wrong = Vec::new();
     for row in rows {
         let mut answers = Vec::new();
         for delivery in &row.deliveries {
-            let answer = deliver(&gateway, delivery).await;
+            let answer = gateway.send(delivery).await;
             answers.push((answer.status, answer.duplicate, answer.body));
         }
         let found = messages(&gateway, row.source).await.len();
@@ -144,4 +122,23 @@ async fn each_is_in_the_queue(rows: &[Row]) {
     }
     assert!(wrong.is_empty(), "{wrong:#?}");
     gateway.terminate().await.unwrap();
+}
+
+impl Row {
+    /// Creates a row whose source is named after its plugin and has one secret.
+    fn new(
+        from: &'static str,
+        plugin: &'static str,
+        secret: &str,
+        deliveries: Vec<Signed>,
+    ) -> Self {
+        Self {
+            from,
+            source: plugin,
+            plugin,
+            secrets: vec![("secret", secret.into())],
+            lines: "",
+            deliveries,
+        }
+    }
 }

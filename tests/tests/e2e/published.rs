@@ -45,10 +45,7 @@ async fn published_signatures_are_answered_over_http_as_published() {
     let mut connection = Connection::to(gateway.ingress);
     let (mut accepted, mut wrong) = (0, Vec::new());
     for (n, published) in all.iter().enumerate() {
-        let answer = connection
-            .deliver(&published.delivery)
-            .await
-            .expect("an answer");
+        let answer = connection.send(&published.delivery).await;
         if !published.fits(&answer) {
             let (title, valid) = (&published.title, published.valid);
             wrong.push(format!("{n} {title} {valid}: {answer:?}"));
@@ -56,5 +53,5 @@ async fn published_signatures_are_answered_over_http_as_published() {
         accepted += usize::from(published.is_event && answer.is_promise() && !answer.duplicate);
     }
     assert!(wrong.is_empty(), "{wrong:#?}");
-    assert_eq!(gateway.events().await.expect("the queue").len(), accepted);
+    assert_eq!(gateway.queued().await.len(), accepted);
 }

@@ -5,12 +5,14 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::process::{Output, Stdio};
 
+use hookgate_tests::assert::assert_contains;
 use hookgate_tests::gateway::{self, Gateway};
+use hookgate_tests::poll::{DEADLINE, until};
 use hookgate_tests::provider::Connection;
 use hookgate_tests::worker::{Destination, Worker};
 use tokio::process::Command;
 
-use crate::world::{self, blocks, port, until};
+use crate::world::{self, blocks, port};
 
 const README: &str = include_str!("../../../README.md");
 const GETTING_STARTED: &str = include_str!("../../../docs/guides/getting-started.md");
@@ -160,7 +162,7 @@ impl Shell {
 
     /// Runs a command that must succeed, and returns what it printed.
     async fn run(&self, line: &str) -> String {
-        let output = tokio::time::timeout(4 * world::DEADLINE, self.command(line).output()).await;
+        let output = tokio::time::timeout(4 * DEADLINE, self.command(line).output()).await;
         let output = output.expect("it ends").expect("bash runs");
         assert!(output.status.success(), "{line}: {output:?}");
         String::from_utf8_lossy(&output.stdout).into()
@@ -195,7 +197,7 @@ impl Shell {
     async fn start(&mut self, line: &str) {
         let (command, here) = (self.command(line), self.directory.path());
         if line.starts_with("hookgate serve") {
-            self.gateway = Some(Gateway::spawn(command, here).await.expect("a gateway"));
+            self.gateway = Some(Gateway::launch(command, here).await);
         } else {
             self.worker = Some(Worker::spawn(command, here).await.expect("a worker"));
         }
@@ -204,19 +206,16 @@ impl Shell {
     /// Waits until every event has been delivered or parked.
     async fn emptied(&self) {
         let gateway = self.gateway.as_ref().expect("a running gateway");
-        until("the events have left the queue", || async {
-            gateway.events().await.expect("its events").is_empty()
-        })
-        .await;
+        gateway.until_dequeued().await;
     }
 
     /// Stops the separate worker, if there is one, and then the gateway.
     async fn stop(&mut self) {
         if let Some(worker) = self.worker.take() {
-            assert!(worker.terminate().await.expect("it ends").success());
+            worker.stop().await;
         }
         let gateway = self.gateway.take().expect("a running gateway");
-        assert!(gateway.terminate().await.expect("it ends").success());
+        gateway.stop().await;
     }
 
     /// Asserts that the application has accepted exactly one event, and that it came from `source`.
@@ -249,10 +248,7 @@ async fn three_commands_bring_an_event_to_the_application() {
 async fn park_and_replay(lines: &[&str], source: &str) {
     let mut shell = Shell::with_broken_application().await;
     let printed = shell.follow(lines).await;
-    assert!(
-        printed.contains("422 Unprocessable Entity: not repaired yet"),
-        "{printed}"
-    );
+    assert_contains(&printed, "422 Unprocessable Entity: not repaired yet");
     assert!(printed.ends_with("1 of 1 key unparked\n"), "{printed}");
     shell.assert_one_event_from(source);
     shell.stop().await;
@@ -284,8 +280,7 @@ async fn events_that_the_separate_worker_parked_are_replayed_in_order_after_the_
     let ids = ["e1", "e2", "e3"];
     for id in ids {
         let order = world::order("acme/orders", SECRET, id, "ann", "");
-        let answer = Connection::to(ingress).deliver(&order).await;
-        assert_eq!(answer.expect("a response").status, 202);
+        assert_eq!(Connection::to(ingress).send(&order).await.status, 202);
     }
     shell.emptied().await;
     shell.stop().await;
@@ -307,7 +302,7 @@ async fn events_that_the_separate_worker_parked_are_replayed_in_order_after_the_
     }
 
     let printed = shell.follow(&commands(guide)).await;
-    assert!(printed.contains("acme.orders.ann"), "{printed}");
+    assert_contains(&printed, "acme.orders.ann");
     assert!(printed.ends_with("1 of 1 key unparked\n"), "{printed}");
     let expected = ids.map(|id| format!("/acme/orders {id}"));
     assert_eq!(shell.application.called(), expected);
@@ -408,10 +403,8 @@ async fn a_demo_that_gets_a_wrong_answer_fails_and_keeps_its_logs() {
     let program = programs.path().join("demo");
     let (output, printed) = demo(&program, "github hmac", directory.path()).await;
     assert_eq!(output.status.code(), Some(1), "{printed}");
-    assert!(
-        printed.contains("503  <-- unexpected") && printed.contains("\nFAILED: "),
-        "{printed}"
-    );
+    assert_contains(&printed, "503  <-- unexpected");
+    assert_contains(&printed, "\nFAILED: ");
     let (_, kept) = printed
         .split_once("hint: logs and data are in ")
         .expect("a hint");

@@ -16,12 +16,13 @@ use std::path::Path;
 
 use hookgate::http::client;
 use hookgate_tests::gateway::{self, Gateway};
+use hookgate_tests::poll::DEADLINE;
 use hookgate_tests::provider::Connection;
 use tempfile::TempDir;
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use crate::world::{self, DEADLINE};
+use crate::world;
 
 /// The secret of the correctly configured sources.
 const SECRET: &str = "a secret that only this test knows";
@@ -34,13 +35,6 @@ const ENVIRONMENT: [(&str, &str); 5] = [
     ("AWS_SECRET_ACCESS_KEY", "known to no stand-in"),
     ("AWS_EC2_METADATA_DISABLED", "true"),
 ];
-
-/// Creates a directory with this configuration.
-fn configured(config: &str) -> TempDir {
-    let directory = world::directory();
-    world::configure(directory.path(), config).expect("a configuration is written");
-    directory
-}
 
 /// Runs a `hookgate` command and returns a transcript with the command line, the exit code and all output.
 async fn said(directory: &Path, arguments: &[&str]) -> String {
@@ -98,8 +92,7 @@ fn filtered(text: &str, directory: &Path) -> String {
 
 /// Starts a gateway in `directory`.
 async fn serving(directory: &Path) -> Gateway {
-    let gateway = Gateway::start(directory, &ENVIRONMENT).await;
-    gateway.unwrap_or_else(|error| panic!("no start: {error}"))
+    Gateway::serve(directory, &ENVIRONMENT).await
 }
 
 /// Stops a gateway and returns its exit status and its log.
@@ -118,7 +111,7 @@ async fn told_of_one_source(directory: &TempDir) -> String {
     let mut connection = Connection::to(gateway.ingress);
     for (source, status) in [("bad", 503), ("good", 202)] {
         let order = world::order(&format!("acme/{source}"), SECRET, "o-1", "c-1", "");
-        let answer = connection.deliver(&order).await.expect("an answer");
+        let answer = connection.send(&order).await;
         assert_eq!(answer.status, status, "{source}: {answer:?}");
         if status == 503 {
             assert!(answer.retry_after.is_some(), "{answer:?}");

@@ -5,7 +5,9 @@ use std::fmt::Write as _;
 
 use data_encoding::HEXLOWER;
 use hookgate_plugin_host::crypto::sha256;
+use hookgate_tests::assert::assert_contains;
 use hookgate_tests::gateway::{self, Gateway};
+use hookgate_tests::poll::until;
 use hookgate_tests::{raw, sign};
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -23,17 +25,15 @@ struct Rig {
 
 /// Starts a gateway with the sources `orders` and `broken`, and with `more` added to its configuration.
 async fn rig(more: &str) -> Rig {
-    let directory = world::directory();
     let limits = "[server]\nmax_body = \"256KiB\"\nbody_timeout = \"1s\"\n";
     let config = world::head().replace("[server]\n", limits)
         + &world::orders("acme", "orders", "SECRET")
         + &world::orders("acme", "broken", "UNSET")
         + more;
-    world::configure(directory.path(), &config).expect("a configuration");
+    let directory = world::configured(&config);
     let token = directory.path().join("plugins/token.wasm");
     std::fs::copy(world::plugin("token"), token).expect("the plugin");
-    let gateway = Gateway::start(directory.path(), &[("SECRET", SECRET)]).await;
-    let gateway = gateway.unwrap_or_else(|error| panic!("no start: {error}"));
+    let gateway = Gateway::serve(directory.path(), &[("SECRET", SECRET)]).await;
     Rig { directory, gateway }
 }
 
@@ -183,10 +183,10 @@ async fn every_kind_of_refusal_is_kept_with_the_status_that_its_sender_got() {
         "{cut}"
     );
     let unread = rig.text(&["show", &ids[2]]).await;
-    assert!(unread.contains(" 300000 bytes, no digest\n"), "{unread}");
+    assert_contains(&unread, " 300000 bytes, no digest\n");
     // A large body is hashed only after the response has been sent.
     let digest = HEXLOWER.encode(&sha256(large.as_bytes()));
-    world::until("the digest", async || {
+    until("the digest", async || {
         rig.json(&["show", &ids[1]]).await["request"]["body_sha256"] == *digest
     })
     .await;
@@ -223,14 +223,11 @@ async fn no_credential_is_kept_wherever_it_stands() {
         let request = raw::request("POST", &format!("{path}?hush&a=hush"), &headers, b"hush");
         let delivery = rig.refused(status, &request).await;
         let shown = rig.text(&["show", &delivery]).await;
-        assert!(shown.contains(&format!("POST {path}?…\n")), "{shown}");
-        assert!(shown.contains(" user-agent: Provider/1.0\n"), "{shown}");
-        assert!(shown.contains(&format!(" x-request-id: {id}\n")), "{shown}");
+        assert_contains(&shown, &format!("POST {path}?…\n"));
+        assert_contains(&shown, " user-agent: Provider/1.0\n");
+        assert_contains(&shown, &format!(" x-request-id: {id}\n"));
         for (name, _) in headers {
-            assert!(
-                shown.contains(&format!(" {}: ", name.to_lowercase())),
-                "{shown}"
-            );
+            assert_contains(&shown, &format!(" {}: ", name.to_lowercase()));
         }
     }
     let all = rig.json(&["list"]).await.to_string();
@@ -256,7 +253,7 @@ async fn a_strangers_text_is_shown_harmless_and_cut() {
             &["list", "--json"],
         ] {
             let printed = rig.text(arguments).await;
-            assert!(printed.contains(r"\u009b2J\u202e"), "{printed}");
+            assert_contains(&printed, r"\u009b2J\u202e");
             assert!(!printed.contains(['\u{9b}', '\u{202e}', '\t']), "{printed}");
         }
         let reject = rig.json(&["show", &id]).await;
@@ -270,10 +267,7 @@ async fn a_strangers_text_is_shown_harmless_and_cut() {
         );
     }
     let listed = rig.text(&["list"]).await;
-    assert!(
-        listed.contains(r"no such source: /\u009b2J\u202e"),
-        "{listed}"
-    );
+    assert_contains(&listed, r"no such source: /\u009b2J\u202e");
 }
 
 #[tokio::test]
@@ -314,7 +308,7 @@ async fn floods_leave_the_newest_and_hide_nothing_else() {
     let shown = rig
         .text(&["show", plain["delivery"].as_str().unwrap()])
         .await;
-    assert!(shown.contains("explanation  not diagnosed"), "{shown}");
+    assert_contains(&shown, "explanation  not diagnosed");
 }
 
 #[tokio::test]
@@ -326,7 +320,7 @@ async fn refusals_outlast_a_reload_and_what_is_not_there_is_said() {
         .unwrap()
         .replace(".orders]", ".later]");
     std::fs::write(config, renamed).unwrap();
-    world::until("the reload", async || {
+    until("the reload", async || {
         rig.run(&["list", "--source", "acme/later"]).await == (Some(0), "0 rejections\n".into())
     })
     .await;

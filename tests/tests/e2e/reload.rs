@@ -1,10 +1,5 @@
 //! Tests changing the configuration, plugins and secrets while the gateway runs.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "what helps a test fails as loudly as the test"
-)]
-
 use std::fs;
 use std::io;
 use std::os::unix::fs::symlink;
@@ -13,7 +8,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
+use hookgate_tests::assert::assert_contains;
 use hookgate_tests::gateway::Gateway;
+use hookgate_tests::poll::{DEADLINE, until, until_within};
 use hookgate_tests::provider::{Connection, Signed};
 use hookgate_tests::sign::hmac_sha256_hex;
 use rustix::fs::{CWD, FileType, Mode, mknodat};
@@ -21,7 +18,7 @@ use rustix::process::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::world::{self, head, order, plugin, until, until_within};
+use crate::world::{self, head, order, plugin};
 
 /// The number of reloads in the load test. `SENDERS` is the number of connections that deliver in the meantime.
 const SWAPS: usize = 200;
@@ -96,11 +93,6 @@ fn directory(at: &Path, n: usize, hmac: &[u8]) {
     fs::rename(at.join("link"), at.join("plugins")).unwrap();
 }
 
-async fn reloads(gateway: &Gateway, result: &str) -> i64 {
-    let name = format!("hookgate_reloads_total{{result=\"{result}\"}}");
-    gateway.metric(&name).await.unwrap_or(0)
-}
-
 async fn readyz(gateway: &Gateway) -> Value {
     let (status, body) = hookgate::http::client::get(gateway.admin, "/readyz")
         .await
@@ -115,12 +107,12 @@ async fn readyz(gateway: &Gateway) -> Value {
 
 /// Waits until the number of reloads with this `result` exceeds `before`.
 async fn reload(gateway: &Gateway, result: &str, before: i64) {
-    reload_within(world::DEADLINE, gateway, result, before).await;
+    reload_within(DEADLINE, gateway, result, before).await;
 }
 
 async fn reload_within(patience: Duration, gateway: &Gateway, result: &str, before: i64) {
     let what = format!("a reload that is {result}, after {before}");
-    let is_counted = || async { reloads(gateway, result).await > before };
+    let is_counted = || async { gateway.reloads(result).await > before };
     until_within(patience, &what, is_counted).await;
 }
 
@@ -135,9 +127,9 @@ async fn deliver(
     let mut accepted = 0;
     while !stop.load(Ordering::SeqCst) {
         let id = format!("{sender}-{accepted}");
-        let answer = to.deliver(&signed(&id, true)).await.unwrap();
+        let answer = to.send(&signed(&id, true)).await;
         assert_eq!(answer.status, 401, "{id}, with the signatures exchanged");
-        let answer = to.deliver(&signed(&id, false)).await.unwrap();
+        let answer = to.send(&signed(&id, false)).await;
         assert_eq!(answer.status, 202, "{id}");
         accepted += 1;
         all.fetch_add(2, Ordering::SeqCst);
@@ -151,7 +143,7 @@ async fn precompile_variants() {
     let at = site("20ms");
     for n in 1..VARIANTS {
         replace(&at.path().join("plugins/hmac.wasm"), variant(n));
-        let gateway = Gateway::start(at.path(), &[]).await.expect("it starts");
+        let gateway = Gateway::serve(at.path(), &[]).await;
         gateway.terminate().await.expect("it ends");
     }
 }
@@ -161,7 +153,7 @@ async fn two_hundred_swaps_under_load_fail_no_delivery_and_judge_none_wrongly() 
     precompile_variants().await;
     let at = site("20ms");
     let path = |name: &str| at.path().join(name);
-    let gateway = Gateway::start(at.path(), &[]).await.unwrap();
+    let gateway = Gateway::serve(at.path(), &[]).await;
     let (stop, all) = (
         Arc::new(AtomicBool::new(false)),
         Arc::new(AtomicUsize::new(0)),
@@ -174,7 +166,7 @@ async fn two_hundred_swaps_under_load_fail_no_delivery_and_judge_none_wrongly() 
         .collect();
     for n in 1..=SWAPS {
         let result = if n % 5 == 3 { "refused" } else { "taken" };
-        let (before, delivered) = (reloads(&gateway, result).await, all.load(Ordering::SeqCst));
+        let (before, delivered) = (gateway.reloads(result).await, all.load(Ordering::SeqCst));
         match n % 5 {
             0 => replace(&path("plugins/hmac.wasm"), variant(n)),
             1 => replace(&path("hookgate.toml"), version(n / 5 + 1, "20ms")),
@@ -196,7 +188,7 @@ async fn two_hundred_swaps_under_load_fail_no_delivery_and_judge_none_wrongly() 
     for sender in senders {
         accepted += sender.await.unwrap();
     }
-    assert_eq!(gateway.events().await.unwrap().len(), accepted);
+    assert_eq!(gateway.queued().await.len(), accepted);
     assert!(accepted > SWAPS, "{accepted} deliveries are no load");
     println!(
         "{SWAPS} swaps, {} deliveries, {accepted} accepted",
@@ -207,7 +199,7 @@ async fn two_hundred_swaps_under_load_fail_no_delivery_and_judge_none_wrongly() 
 #[tokio::test]
 async fn a_broken_plugin_dropped_in_changes_nothing_and_says_why() -> io::Result<()> {
     let at = site("20ms");
-    let gateway = Gateway::start(at.path(), &[]).await.unwrap();
+    let gateway = Gateway::serve(at.path(), &[]).await;
     assert_eq!(readyz(&gateway).await["refused_change"], Value::Null);
     fs::write(at.path().join("plugins/acme.wasm"), "not a component")?;
     reload(&gateway, "refused", 0).await;
@@ -216,10 +208,7 @@ async fn a_broken_plugin_dropped_in_changes_nothing_and_says_why() -> io::Result
         .as_str()
         .unwrap()
         .to_owned();
-    assert!(
-        why.contains("plugins/acme.wasm: the file is not WebAssembly"),
-        "{why}"
-    );
+    assert_contains(&why, "plugins/acme.wasm: the file is not WebAssembly");
     let mut to = Connection::to(gateway.ingress);
     assert_eq!(to.deliver(&signed("1", false)).await?.status, 202);
     fs::remove_file(at.path().join("plugins/acme.wasm"))?;
@@ -228,7 +217,7 @@ async fn a_broken_plugin_dropped_in_changes_nothing_and_says_why() -> io::Result
     assert_eq!(gateway.metric("hookgate_reload_refused").await?, 0);
     gateway.terminate().await?;
     let log = fs::read_to_string(at.path().join("log"))?;
-    assert!(log.contains("what was before holds"), "{log}");
+    assert_contains(&log, "what was before holds");
     Ok(())
 }
 
@@ -246,7 +235,7 @@ async fn a_plugin_that_is_in_use_and_goes_and_a_configuration_with_a_mistake_are
         r#"{"v":1,"name":"own","version":"1","of":"hmac","options":{}}"#,
     )?;
     fs::write(&file, version(0, "0s").replace("\"hmac\"", "\"own\""))?;
-    let gateway = Gateway::start(at.path(), &[]).await.unwrap();
+    let gateway = Gateway::serve(at.path(), &[]).await;
     let mut refused = 0;
     let mut why = async |what: &str| {
         gateway.signal(Signal::HUP).unwrap();
@@ -256,12 +245,9 @@ async fn a_plugin_that_is_in_use_and_goes_and_a_configuration_with_a_mistake_are
             .as_str()
             .unwrap()
             .to_owned();
-        assert!(why.contains(what), "{why}");
+        assert_contains(&why, what);
         let id = format!("{refused}");
-        let answer = Connection::to(gateway.ingress)
-            .deliver(&signed(&id, false))
-            .await
-            .unwrap();
+        let answer = gateway.send(&signed(&id, false)).await;
         assert_eq!(answer.status, 202, "{what}");
     };
     fs::remove_file(own)?;
@@ -282,7 +268,7 @@ async fn a_plugin_that_is_in_use_and_goes_and_a_configuration_with_a_mistake_are
 #[tokio::test]
 async fn a_rotated_secret_a_new_source_and_a_source_that_is_gone_take_effect() -> io::Result<()> {
     let at = site("20ms");
-    let gateway = Gateway::start(at.path(), &[]).await.unwrap();
+    let gateway = Gateway::serve(at.path(), &[]).await;
     let mut to = Connection::to(gateway.ingress);
     assert_eq!(to.deliver(&signed("1", false)).await?.status, 202);
     replace(&at.path().join("key0"), "the key after the rotation");
@@ -315,7 +301,7 @@ async fn without_idle_metrics_sources_and_destinations_appear_when_used() -> io:
         format!("whsec_{}", "0123456789abcdef".repeat(3)),
     )?;
     fs::write(at.path().join("hookgate.toml"), config)?;
-    let gateway = Gateway::start(at.path(), &[]).await.unwrap();
+    let gateway = Gateway::serve(at.path(), &[]).await;
     let faults =
         r#"hookgate_deliveries_total{tenant="acme",source="orders",outcome="plugin-fault"}"#;
     let paused = r#"hookgate_worker_destination_paused{destination="app"}"#;
@@ -338,19 +324,18 @@ async fn without_idle_metrics_sources_and_destinations_appear_when_used() -> io:
 #[tokio::test]
 async fn a_pipe_among_the_plugins_holds_up_neither_reloads_nor_the_end() {
     let at = site("20ms");
-    let gateway = Gateway::start(at.path(), &[]).await.unwrap();
+    let gateway = Gateway::serve(at.path(), &[]).await;
     let pipe = at.path().join("plugins/pipe.wasm");
     mknodat(CWD, pipe, FileType::Fifo, Mode::RWXU, 0).unwrap();
     for n in 1..4 {
-        let before = reloads(&gateway, "taken").await;
+        let before = gateway.reloads("taken").await;
         replace(&at.path().join("hookgate.toml"), version(n, "20ms"));
         reload(&gateway, "taken", before).await;
     }
-    let mut to = Connection::to(gateway.ingress);
-    let answer = to.deliver(&signed("1", false)).await.unwrap();
+    let answer = gateway.send(&signed("1", false)).await;
     assert_eq!(answer.status, 202);
-    assert_eq!(reloads(&gateway, "refused").await, 0);
-    let ended = tokio::time::timeout(world::DEADLINE, gateway.terminate()).await;
+    assert_eq!(gateway.reloads("refused").await, 0);
+    let ended = tokio::time::timeout(DEADLINE, gateway.terminate()).await;
     let ended = ended.expect("the process does not end");
     assert!(ended.unwrap().success());
 }

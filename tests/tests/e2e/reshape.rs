@@ -1,10 +1,5 @@
 //! Tests filters, templates, transforms, refetch and notifications. This file contains the shared setup.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "a failure in a helper is a failure of the test"
-)]
-
 mod check;
 mod filters;
 mod notifications;
@@ -17,8 +12,10 @@ use std::fs;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, Ordering};
 
+use hookgate_tests::assert::assert_contains;
 use hookgate_tests::gateway::Gateway;
 use hookgate_tests::http_server::{MockServer, RecordedRequest};
+use hookgate_tests::poll::until_within;
 use hookgate_tests::provider::Signed;
 use hookgate_tests::sign;
 use hookgate_tests::wait::PATIENCE;
@@ -26,9 +23,8 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use crate::payloads::events::{accept, event};
-use crate::payloads::site::{SECRET, Site};
-use crate::payloads::{assert_contains, shows};
-use crate::world::{self, blocks, until, until_within};
+use crate::payloads::site::{AppSite, SECRET};
+use crate::world::{self, blocks};
 
 // These settings use dotted keys, so they must precede all sections.
 
@@ -77,19 +73,12 @@ fn redirected(config: &str, url: &str, name: &str) -> String {
     )
 }
 
-/// Replaces text in the site's configuration.
-fn edit(site: &Site, from: &str, to: &str) {
-    let file = site.path().join("hookgate.toml");
-    let text = fs::read_to_string(&file).unwrap();
-    fs::write(file, replaced(&text, from, to)).unwrap();
-}
-
 /// Sends SIGHUP, and waits until the configuration is applied.
 async fn reload(gateway: &Gateway) {
     const APPLIED: &str = "hookgate_reloads_total{result=\"taken\"}";
     let before = gateway.metric(APPLIED).await.unwrap_or(0);
     gateway.signal(Signal::HUP).unwrap();
-    shows(gateway, APPLIED, before + 1).await;
+    gateway.until_metric(APPLIED, before + 1).await;
 }
 
 fn with_header(mut request: Signed, name: &str, value: &str) -> Signed {
@@ -114,14 +103,14 @@ async fn send(gateway: &Gateway, id: &str, body: Value) {
 }
 
 /// Returns the application's requests so far whose first path segment is `name`.
-fn requests(site: &Site, name: &str) -> Vec<RecordedRequest> {
+fn requests(site: &AppSite, name: &str) -> Vec<RecordedRequest> {
     let mut requests = site.application.requests();
     requests.retain(|request| request.head.uri.path().split('/').nth(1) == Some(name));
     requests
 }
 
 /// Waits until [`requests`] has at least `count` requests, and returns all of them.
-async fn received(site: &Site, name: &str, count: usize) -> Vec<RecordedRequest> {
+async fn received(site: &AppSite, name: &str, count: usize) -> Vec<RecordedRequest> {
     let what = format!("{name} receives {count} requests");
     until_within(PATIENCE, &what, async || {
         requests(site, name).len() >= count
@@ -145,12 +134,12 @@ fn bodies(requests: &[RecordedRequest]) -> Vec<Value> {
 }
 
 /// Waits until the history has an event in this state at a destination.
-async fn recorded(site: &Site, id: &str, destination: &str, state: &str) {
+async fn recorded(site: &AppSite, id: &str, destination: &str, state: &str) {
     let search = format!("history search --state {state} --destination {destination} --json");
     site.prints(&search, &format!("\"{id}\"")).await;
 }
 
 /// Waits until an event is parked with an error that contains `error`.
-async fn parked(site: &Site, id: &str, error: &str) {
+async fn parked(site: &AppSite, id: &str, error: &str) {
     site.prints(&format!("parked show --id {id}"), error).await;
 }

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use hookgate_tests::assert::assert_contains;
 use hookgate_tests::gateway::{self, Gateway};
 use tempfile::TempDir;
 
@@ -38,9 +39,7 @@ secrets.secret = ["env:SEND_SECRET"]
 
 /// Creates a directory whose configuration has all the sources in `SOURCES`.
 fn configured() -> TempDir {
-    let directory = world::directory();
-    world::configure(directory.path(), &(world::head() + SOURCES)).expect("a configuration");
-    directory
+    world::configured(&(world::head() + SOURCES))
 }
 
 /// Runs `hookgate send`. Returns whether it succeeded, and its combined standard output and standard error.
@@ -57,21 +56,19 @@ async fn send(directory: &Path, arguments: &[&str]) -> (bool, String) {
 #[tokio::test]
 async fn what_is_sent_is_accepted_and_stands_in_the_queue() {
     let directory = configured();
-    let gateway = Gateway::start(directory.path(), &[SECRET, PUBLIC])
-        .await
-        .unwrap();
+    let gateway = Gateway::serve(directory.path(), &[SECRET, PUBLIC]).await;
     let to = format!("http://{}", gateway.ingress);
     for source in ["shopify", "slack", "standard", "twilio"] {
         let path = format!("acme/{source}");
         let (good, said) = send(directory.path(), &[&path, "--to", &to]).await;
         assert!(good, "{source}: {said}");
-        assert!(said.contains("hookgate-delivery: "), "{said}");
+        assert_contains(&said, "hookgate-delivery: ");
     }
     let twice = ["acme/shopify", "--to", &to, "--id", "one", "--count", "2"];
     let (good, said) = send(directory.path(), &twice).await;
     assert!(good && said.contains("202 Accepted\n"), "{said}");
-    assert!(said.contains("hookgate-duplicate: true\n"), "{said}");
-    assert_eq!(gateway.events().await.unwrap().len(), 5);
+    assert_contains(&said, "hookgate-duplicate: true\n");
+    assert_eq!(gateway.queued().await.len(), 5);
     gateway.terminate().await.unwrap();
 }
 
@@ -136,8 +133,7 @@ async fn a_gateway_that_listens_with_tls_is_known_by_the_certificate_of_its_conf
         std::fs::write(&file, config.replace("[server]", &tls)).unwrap();
     };
     tls("own");
-    let gateway = Gateway::start(directory.path(), &[SECRET, PUBLIC]).await;
-    let gateway = gateway.unwrap_or_else(|error| panic!("no start: {error}"));
+    let gateway = Gateway::serve(directory.path(), &[SECRET, PUBLIC]).await;
     let to = format!("https://{}", gateway.ingress);
     let (good, said) = send(directory.path(), &["acme/slack", "--to", &to]).await;
     assert!(good, "{said}");
@@ -145,7 +141,7 @@ async fn a_gateway_that_listens_with_tls_is_known_by_the_certificate_of_its_conf
         said.starts_with(&format!("POST {to}/in/acme/slack\n")),
         "{said}"
     );
-    assert_eq!(gateway.events().await.unwrap().len(), 1);
+    assert_eq!(gateway.queued().await.len(), 1);
     // Under a configuration with a different certificate, `send` does not trust this gateway and sends it no sample.
     let elsewhere = configured();
     for end in ["pem", "key"] {
@@ -157,5 +153,5 @@ async fn a_gateway_that_listens_with_tls_is_known_by_the_certificate_of_its_conf
     std::fs::write(&file, config.replace("[server]", tls)).unwrap();
     let (good, said) = send(elsewhere.path(), &["acme/slack", "--to", &to]).await;
     assert!(!good && said.contains("certificate"), "{said}");
-    assert_eq!(gateway.events().await.unwrap().len(), 1);
+    assert_eq!(gateway.queued().await.len(), 1);
 }

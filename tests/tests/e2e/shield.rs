@@ -1,15 +1,11 @@
 //! Tests that other users of the machine cannot extract data from a gateway: it writes no core dump, its memory cannot
 //! be read, and its admin listener requires the token.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "what helps a test fails as loudly as the test"
-)]
-
 use std::fs;
 use std::os::unix::process::CommandExt as _;
 use std::process::Command as Plain;
 
+use hookgate_tests::assert::assert_contains;
 use hookgate_tests::gateway::{self, Gateway};
 use hookgate_tests::provider::{Connection, Signed};
 
@@ -22,9 +18,8 @@ const NOBODY: u32 = 65534;
 
 #[tokio::test]
 async fn a_gateway_leaves_no_core_and_its_memory_is_roots_alone() {
-    let at = world::directory();
-    world::configure(at.path(), &world::head()).unwrap();
-    let gateway = Gateway::start(at.path(), &[]).await.unwrap();
+    let at = world::configured(&world::head());
+    let gateway = Gateway::serve(at.path(), &[]).await;
     let (limits, _) = gateway.shown("limits").unwrap();
     let core = limits
         .lines()
@@ -47,8 +42,7 @@ async fn a_gateway_leaves_no_core_and_its_memory_is_roots_alone() {
 
 /// The variant of the test for running as root. It starts the gateway as an unprivileged user.
 fn not_even_its_own_user() {
-    let at = world::directory();
-    world::configure(at.path(), &(world::head() + "watch = \"0s\"\n")).unwrap();
+    let at = world::configured(&(world::head() + "watch = \"0s\"\n"));
     // That user has no access to the shared plugin cache and needs its own directory.
     let text = fs::read_to_string(at.path().join("hookgate.toml")).unwrap();
     let text: Vec<_> = text
@@ -88,11 +82,10 @@ fn not_even_its_own_user() {
 
 #[tokio::test]
 async fn commands_send_the_token_and_are_told_nothing_without_it() {
-    let at = world::directory();
     let head = world::head().replacen("[admin]\n", "[admin]\ntoken = \"file:token\"\n", 1);
-    world::configure(at.path(), &head).unwrap();
+    let at = world::configured(&head);
     fs::write(at.path().join("token"), format!("{TOKEN}\n")).unwrap();
-    let gateway = Gateway::start(at.path(), &[]).await.unwrap();
+    let gateway = Gateway::serve(at.path(), &[]).await;
     let admin = gateway.admin.to_string();
     let run = async |arguments: &[&str]| {
         let mut command = gateway::command(at.path());
@@ -104,10 +97,8 @@ async fn commands_send_the_token_and_are_told_nothing_without_it() {
     };
     let (code, said) = run(&["events", "list", "--admin", &admin]).await;
     assert_eq!(code, Some(1), "{said}");
-    assert!(
-        said.contains("401") && said.contains("`admin.token`"),
-        "{said}"
-    );
+    assert_contains(&said, "401");
+    assert_contains(&said, "`admin.token`");
     let with = ["--admin", &admin, "--admin-token", "file:token"];
     let (code, said) = run(&[&["events", "list"], &with[..]].concat()).await;
     assert_eq!(
@@ -119,7 +110,7 @@ async fn commands_send_the_token_and_are_told_nothing_without_it() {
     assert_eq!(code, Some(0), "{said}");
     let (code, said) = run(&["events", "list", "--admin", &admin, "--admin-token", TOKEN]).await;
     assert_eq!(code, Some(1), "{said}");
-    assert!(said.contains("is neither env:NAME nor file:PATH"), "{said}");
+    assert_contains(&said, "is neither env:NAME nor file:PATH");
     // A command can also take both the admin address and the token from the configuration.
     let text = fs::read_to_string(at.path().join("hookgate.toml")).unwrap();
     let port = format!("token = \"file:token\"\nlisten = \"{admin}\"");
@@ -127,14 +118,12 @@ async fn commands_send_the_token_and_are_told_nothing_without_it() {
     fs::write(at.path().join("other.toml"), text).unwrap();
     let (code, said) = run(&["claims", "show", "--config", "other.toml", "acme/shop/1"]).await;
     assert_eq!(code, Some(1), "{said}");
-    assert!(said.contains("nothing is known about this event"), "{said}");
+    assert_contains(&said, "nothing is known about this event");
     fs::write(at.path().join("token"), "short").unwrap();
     let (code, said) = run(&["health", "--config", "other.toml"]).await;
     assert_ne!(code, Some(0), "{said}");
-    assert!(
-        said.contains("admin.token") && said.contains("5 characters"),
-        "{said}"
-    );
+    assert_contains(&said, "admin.token");
+    assert_contains(&said, "5 characters");
 }
 
 /// An attacker can send a handshake with a secret of their choice. If an operator copied that secret from the log, the
@@ -142,7 +131,6 @@ async fn commands_send_the_token_and_are_told_nothing_without_it() {
 #[tokio::test]
 async fn a_secret_of_a_handshake_is_in_the_log_only_where_the_called_url_proves_it() {
     const PROOF: &str = "4f9c1e7a2b6d8350";
-    let at = world::directory();
     let source = |name: &str| {
         format!(
             "\n[tenants.acme.sources.{name}]\nplugin = \"{name}\"\nsecrets.secret = [\"file:secret\"]\n\
@@ -153,13 +141,13 @@ async fn a_secret_of_a_handshake_is_in_the_log_only_where_the_called_url_proves_
         .replace(PROOF, "true")
         .replace("sources.notion", "sources.old");
     let config = world::head() + &source("asana") + &source("notion") + &old;
-    world::configure(at.path(), &config).unwrap();
+    let at = world::configured(&config);
     fs::write(at.path().join("secret"), TOKEN).unwrap();
     for name in ["asana", "notion"] {
         let link = at.path().join("plugins").join(name).with_extension("wasm");
         std::os::unix::fs::symlink(world::plugin(name), link).unwrap();
     }
-    let gateway = Gateway::start(at.path(), &[]).await.unwrap();
+    let gateway = Gateway::serve(at.path(), &[]).await;
     let send = async |path: &str, secret: &str| {
         let body = format!(r#"{{"verification_token":"{secret}"}}"#);
         let headers = [("x-hook-secret", secret)];
@@ -169,8 +157,7 @@ async fn a_secret_of_a_handshake_is_in_the_log_only_where_the_called_url_proves_
             &[]
         };
         let signed = Signed::post(path, headers, body);
-        let answer = Connection::to(gateway.ingress).deliver(&signed).await;
-        assert_eq!(answer.unwrap().status, 200, "{path}");
+        assert_eq!(gateway.status_of(&signed).await, 200, "{path}");
     };
     for (n, path) in ["asana", "notion", "old"].iter().enumerate() {
         send(&format!("acme/{path}"), &format!("evil-{n}-a")).await;
@@ -188,12 +175,12 @@ async fn a_secret_of_a_handshake_is_in_the_log_only_where_the_called_url_proves_
         "the-new-one-of-notion",
     )
     .await;
-    assert!(gateway.terminate().await.unwrap().success());
+    gateway.stop().await;
     let log = fs::read_to_string(at.path().join("log")).unwrap();
     assert!(!log.contains("evil-"), "{log}");
     for name in ["asana", "notion"] {
         let told = format!("the new secret of this source is the-new-one-of-{name}");
-        assert!(log.contains(&told), "{log}");
+        assert_contains(&log, &told);
     }
-    assert!(log.contains("from an unverified sender"), "{log}");
+    assert_contains(&log, "from an unverified sender");
 }

@@ -8,12 +8,13 @@ use std::time::Duration;
 
 use hookgate_backends::proxy::Moment;
 use hookgate_tests::gateway::{Gateway, provider_id};
+use hookgate_tests::poll::DEADLINE;
 use hookgate_tests::provider::{Answer, Connection, Signed};
 use rustix::process::Signal;
 use serde_json::Value;
 use tokio::time::timeout;
 
-use crate::world::{self, DEADLINE};
+use crate::world;
 
 /// The provider's timeout. The gateway gives up after 70% of it.
 const PROVIDER_WAITS: Duration = Duration::from_millis(400);
@@ -25,19 +26,14 @@ fn impatient() -> Vec<u8> {
         r#"{{"v":1,"name":"impatient","version":"1","timeout_ms":{}}}"#,
         PROVIDER_WAITS.as_millis()
     );
-    let text = include_str!("../../guests/world.wat")
-        .replace("(;GUEST;)", include_str!("../../guests/accept.wat"))
-        .replace("(;MANIFEST;)", &format!("{manifest:?}"))
-        .replace("(;MANIFEST_LENGTH;)", &manifest.len().to_string());
-    wat::parse_str(text).expect("a component")
+    world::component(&manifest, include_str!("../../guests/accept.wat"))
 }
 
 /// Starts a gateway that suspends itself the first time it reaches the fail point `place`, if one is given.
 async fn gateway(directory: &Path, place: Option<&str>) -> Gateway {
     let failpoints = place.map(|place| format!("{place}=1*return(stop)"));
     let environment = [("FAILPOINTS", failpoints.as_deref().unwrap_or_default())];
-    let started = Gateway::start(directory, &environment).await;
-    started.unwrap_or_else(|error| panic!("no start: {error}"))
+    Gateway::serve(directory, &environment).await
 }
 
 async fn deliver(gateway: &Gateway, signed: &Signed) -> Answer {
@@ -49,10 +45,7 @@ async fn deliver(gateway: &Gateway, signed: &Signed) -> Answer {
 /// responses to the first attempt and to the retry.
 async fn told(gateway: &Gateway, signed: &Signed) -> [Answer; 2] {
     let retried = async {
-        world::until("the gateway has stopped", async || {
-            gateway.is_stopped().expect("the process is there")
-        })
-        .await;
+        gateway.until_suspended().await;
         let retry = deliver(gateway, signed);
         let continued = async {
             // This sleep is deliberate: the test is about time passing while the gateway is suspended.
@@ -66,9 +59,8 @@ async fn told(gateway: &Gateway, signed: &Signed) -> [Answer; 2] {
 }
 
 async fn stop_at(place: &str) {
-    let directory = world::directory();
     let config = world::head() + "\n[tenants.acme.sources.shop]\nplugin = \"impatient\"\n";
-    world::configure(directory.path(), &config).expect("a configuration is written");
+    let directory = world::configured(&config);
     fs::write(directory.path().join("plugins/impatient.wasm"), impatient()).expect("a plugin");
     let stopping = gateway(directory.path(), Some(place)).await;
     let signed = Signed::post("acme/shop", &[("x-id", "e-1")], "{}");
@@ -88,9 +80,9 @@ async fn stop_at(place: &str) {
     if first.is_promise() {
         assert_eq!(first.body, late.body, "{place}");
     }
-    assert!(stopping.terminate().await.expect("an end").success());
+    stopping.stop().await;
     let next = gateway(directory.path(), None).await;
-    let events = next.events().await.expect("the queue is readable");
+    let events = next.queued().await;
     let ids: Vec<_> = events
         .iter()
         .map(|event| provider_id(&event["attributes"]))

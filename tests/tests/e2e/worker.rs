@@ -23,12 +23,15 @@ use aws_sdk_dynamodb::types::{
 };
 use hookgate_backends::aws::Aws;
 use hookgate_backends::postgres::Postgres;
+use hookgate_tests::cli;
+use hookgate_tests::poll::{until_within, until_zero};
+use hookgate_tests::site::Site;
 use hookgate_tests::worker::{self, Destination, Worker};
 use serde_json::Value;
 
 use crate::consume::{ACCESS_SECRET, Consumed};
 use crate::remote::site::stand_in;
-use crate::world::{self, port, until, until_zero};
+use crate::world::{self, port};
 
 const TABLE: &str = "parking";
 /// The prefix of the event names that the mock destination records.
@@ -47,12 +50,12 @@ enum Parking {
 }
 
 /// A gateway, a mock destination, and a directory for workers that connect the two.
-struct Site {
+struct WorkerSite {
     consumed: Consumed,
     destination: Destination,
     /// The destination's URL.
     url: String,
-    directory: tempfile::TempDir,
+    site: Site,
     /// The account id in the AWS emulator.
     account: String,
     /// The endpoint of the parking table, or empty with another store.
@@ -61,7 +64,15 @@ struct Site {
     admin: SocketAddr,
 }
 
-impl Site {
+impl std::ops::Deref for WorkerSite {
+    type Target = Site;
+
+    fn deref(&self) -> &Site {
+        &self.site
+    }
+}
+
+impl WorkerSite {
     async fn new(more: &str) -> Self {
         Self::parking(Parking::File, more).await
     }
@@ -145,11 +156,12 @@ to = ["effects"]
         ] {
             std::fs::write(directory.path().join(file), text).expect("a file");
         }
+        let site = Site::for_worker(directory, &environment(&account, ""));
         Self {
             consumed,
             destination,
             url: format!("http://{at}/"),
-            directory,
+            site,
             account,
             dynamodb,
             admin,
@@ -165,12 +177,8 @@ to = ["effects"]
         ]
     }
 
-    fn path(&self) -> &Path {
-        self.directory.path()
-    }
-
     async fn worker(&self, failpoints: &str) -> Worker {
-        let started = Worker::start(self.path(), &self.environment(failpoints)).await;
+        let started = Worker::start(self.path(), &environment(&self.account, failpoints)).await;
         started.unwrap_or_else(|error| panic!("{error}: {}", self.log()))
     }
 
@@ -182,7 +190,7 @@ to = ["effects"]
         let started = Worker::start_with(
             self.path(),
             &["--config", "second.toml"],
-            &self.environment(failpoints),
+            &environment(&self.account, failpoints),
         )
         .await;
         started.unwrap_or_else(|error| panic!("{error}: {}", self.log()))
@@ -193,16 +201,7 @@ to = ["effects"]
         let doomed =
             std::cell::RefCell::new(self.worker(&format!("{place}={passes}*off->return")).await);
         let has_ended = || async { doomed.borrow_mut().has_ended() };
-        world::until_within(PARKING_DEADLINE, place, has_ended).await;
-    }
-
-    /// Replaces the text `from` with `to` in `worker.toml`.
-    fn configure(&self, from: &str, to: &str) {
-        replace(&self.path().join("worker.toml"), from, to);
-    }
-
-    async fn logs(&self, text: &str) {
-        until(text, || async { self.log().contains(text) }).await;
+        until_within(PARKING_DEADLINE, place, has_ended).await;
     }
 
     /// Waits until the queue is empty, and so are the backlogs of the worker that has the configured admin address.
@@ -234,11 +233,7 @@ to = ["effects"]
     async fn dequeued(&self) {
         let queue = self.consumed.consumer();
         let is_empty = || async { queue.depth().await == (0, 0) };
-        world::until_within(PARKING_DEADLINE, "the queue is empty", is_empty).await;
-    }
-
-    fn log(&self) -> String {
-        std::fs::read_to_string(self.path().join("worker.log")).unwrap_or_default()
+        until_within(PARKING_DEADLINE, "the queue is empty", is_empty).await;
     }
 
     /// Returns the ids of one customer's processed events, in processing order.
@@ -252,47 +247,7 @@ to = ["effects"]
     /// because many concurrent tests that constantly poll their gateways would starve the workers of CPU.
     async fn is_consumed(&self, effects: usize) -> bool {
         let gateway = &self.consumed.gateway;
-        self.destination.effects().len() == effects
-            && gateway.events().await.expect("its events").is_empty()
-    }
-
-    /// Runs a command with the site's AWS account, and expects this exit code. Returns all that it printed.
-    async fn run(&self, arguments: &str, code: i32) -> String {
-        let mut command = worker::command(self.path());
-        let output = command
-            .args(arguments.split(' '))
-            .envs(self.environment(""))
-            .output()
-            .await
-            .expect("it runs");
-        let text = String::from_utf8([output.stdout, output.stderr].concat()).expect("text");
-        assert_eq!(output.status.code(), Some(code), "{arguments}: {text}");
-        text
-    }
-
-    /// Runs a command with `--json`, and expects success.
-    async fn json(&self, arguments: &str) -> Value {
-        let mut command = worker::command(self.path());
-        command
-            .args(arguments.split(' '))
-            .arg("--json")
-            .envs(self.environment(""));
-        let output = command.output().await.expect("it runs");
-        let said = String::from_utf8_lossy(&output.stderr).into_owned();
-        assert!(output.status.success(), "{said}");
-        serde_json::from_slice(&output.stdout).expect("JSON")
-    }
-}
-
-impl Drop for Site {
-    #[allow(clippy::print_stderr, reason = "the workers' log of a test that fails")]
-    fn drop(&mut self) {
-        if std::thread::panicking() {
-            let log = self.log();
-            let lines: Vec<_> = log.lines().collect();
-            let last = &lines[lines.len().saturating_sub(20)..];
-            eprintln!("the end of worker.log:\n{}", last.join("\n"));
-        }
+        self.destination.effects().len() == effects && gateway.queued().await.is_empty()
     }
 }
 
@@ -342,22 +297,19 @@ fn numbered(customer: &str, count: usize) -> Vec<String> {
     (0..count).map(|n| format!("{customer}{n}")).collect()
 }
 
-fn replace(file: &Path, from: &str, to: &str) {
-    let text = std::fs::read_to_string(file).expect("a file");
-    assert!(text.contains(from), "{from}: {text}");
-    std::fs::write(file, text.replace(from, to)).expect("a file");
-}
-
 /// Runs a command of the worker, and expects this exit code. Returns all that it printed.
 async fn said(directory: &Path, arguments: &str, code: i32) -> String {
-    let arguments: Vec<_> = arguments.split(' ').collect();
-    let ran = worker::run(directory, &arguments).await.expect("it runs");
-    assert_eq!(ran.status.code(), Some(code), "{ran:?}");
-    String::from_utf8([ran.stdout, ran.stderr].concat()).expect("text")
+    let mut command = worker::command(directory);
+    command.args(arguments.split(' '));
+    cli::expect(&mut command, code).await.text()
 }
 
-/// Returns the body of a response from the worker's admin listener.
-async fn page(worker: &Worker, path: &str) -> String {
-    let answer = hookgate::http::client::get(worker.admin, path).await;
-    String::from_utf8_lossy(&answer.expect("an answer").1).into()
+/// Returns the environment variables of a worker.
+fn environment<'a>(account: &'a str, failpoints: &'a str) -> [(&'static str, &'a str); 4] {
+    [
+        ("FAILPOINTS", failpoints),
+        world::SHORT_TIMERS,
+        ("AWS_ACCESS_KEY_ID", account),
+        ("AWS_SECRET_ACCESS_KEY", "secret"),
+    ]
 }

@@ -8,12 +8,10 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use hookgate_tests::poll::{DEADLINE, until_zero};
 use hookgate_tests::provider::Signed;
 use hookgate_tests::{gateway, sign};
 use tempfile::TempDir;
-
-/// The timeout for waits. It is generous, so that it expires only if the condition never becomes true.
-pub const DEADLINE: Duration = Duration::from_secs(30);
 
 /// Cargo's target directory for the plugin crates that tests build, so that their dependencies are compiled once.
 pub const PLUGIN_CRATES: &str = concat!(env!("CARGO_TARGET_TMPDIR"), "/plugin-crates");
@@ -24,11 +22,6 @@ pub const PLUGIN_CACHE: &str = concat!(env!("CARGO_TARGET_TMPDIR"), "/compiled-p
 /// Shortens the timers that tests would otherwise wait for, such as the leases of a killed worker.
 pub const SHORT_TIMERS: (&str, &str) =
     ("FAILPOINT_TIMERS", "key-lease=5000;replay-time-slice=3000");
-
-/// The shortest and longest pause between two checks of a condition. A check is often a request or a process, so the pause
-/// grows with the wait, and a test that waits long leaves the cores to the others.
-const MIN_POLL: Duration = Duration::from_millis(5);
-const MAX_POLL: Duration = Duration::from_millis(100);
 
 /// Creates a temporary directory for a test.
 pub fn directory() -> TempDir {
@@ -114,53 +107,6 @@ pub fn tell(line: &str) {
     told.expect("the tally can be written");
 }
 
-/// Polls until `holds` returns true. Panics after [`DEADLINE`].
-pub async fn until<F: Future<Output = bool>>(what: &str, holds: impl FnMut() -> F) {
-    until_within(DEADLINE, what, holds).await;
-}
-
-/// Polls until `holds` returns true. Panics after `limit`.
-pub async fn until_within<F: Future<Output = bool>>(
-    limit: Duration,
-    what: &str,
-    mut holds: impl FnMut() -> F,
-) {
-    let wait = async {
-        let begun = Instant::now();
-        while !holds().await {
-            pause(begun).await;
-        }
-    };
-    let came = tokio::time::timeout(limit, wait).await;
-    assert!(came.is_ok(), "this did not come about in {limit:?}: {what}");
-}
-
-/// Polls until `remaining` returns zero. Panics if the count does not reach a new minimum for [`DEADLINE`].
-///
-/// Use this to wait for many events. A timeout for all of them would require a rate, which a busy machine does not reach.
-pub async fn until_zero<F: Future<Output = usize>>(what: &str, mut remaining: impl FnMut() -> F) {
-    let (begun, mut minimum) = (Instant::now(), usize::MAX);
-    while minimum > 0 {
-        let decrease = async {
-            loop {
-                pause(begun).await;
-                let count = remaining().await;
-                if count < minimum {
-                    break count;
-                }
-            }
-        };
-        minimum = tokio::time::timeout(DEADLINE, decrease)
-            .await
-            .unwrap_or_else(|_| panic!("no progress in {DEADLINE:?}: {minimum} {what}"));
-    }
-}
-
-/// Sleeps between two checks of a wait that started at `begun`.
-async fn pause(begun: Instant) {
-    tokio::time::sleep((begun.elapsed() / 8).clamp(MIN_POLL, MAX_POLL)).await;
-}
-
 #[tokio::test(start_paused = true)]
 async fn a_slow_countdown_may_outlast_the_deadline() {
     let start = tokio::time::Instant::now();
@@ -175,4 +121,28 @@ async fn a_slow_countdown_may_outlast_the_deadline() {
 async fn a_count_that_only_rises_and_falls_is_no_progress() {
     let mut counts = [2, 1].into_iter().cycle();
     until_zero("events", || std::future::ready(counts.next().unwrap())).await;
+}
+
+/// Creates a temporary directory and calls [`configure`] for it.
+pub fn configured(config: &str) -> TempDir {
+    let directory = directory();
+    configure(directory.path(), config).expect("a configuration is written");
+    directory
+}
+
+/// Returns the number in an environment variable, or `default` if the variable is not set.
+pub fn env_number(variable: &str, default: u64) -> u64 {
+    std::env::var(variable).map_or(default, |text| {
+        text.parse()
+            .unwrap_or_else(|_| panic!("{variable}={text} is no number"))
+    })
+}
+
+/// Builds a plugin from its manifest and the WebAssembly text of its guest functions.
+pub fn component(manifest: &str, guest: &str) -> Vec<u8> {
+    let text = include_str!("../../guests/world.wat")
+        .replace("(;GUEST;)", guest)
+        .replace("(;MANIFEST;)", &format!("{manifest:?}"))
+        .replace("(;MANIFEST_LENGTH;)", &manifest.len().to_string());
+    wat::parse_str(text).expect("a component")
 }

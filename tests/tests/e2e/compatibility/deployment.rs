@@ -114,8 +114,7 @@ impl Deployment {
             release_directory(release).join("hookgate.toml"),
             &[("@PLUGIN_CACHE@", world::PLUGIN_CACHE)],
         );
-        let gateway = Gateway::start(directory.path(), &SECRETS).await;
-        let gateway = gateway.expect("the gateway starts");
+        let gateway = Gateway::serve(directory.path(), &SECRETS).await;
         let (ledger, mailer) = (Destination::default(), Destination::default());
         let address = async |of: &Destination| of.listen().await.expect("a port").to_string();
         configure(
@@ -153,12 +152,11 @@ impl Deployment {
     pub async fn send(&self, id: &str) -> Answer {
         let (customer, _) = id.split_once('-').expect("a customer");
         let order = world::order("acme/orders", ORDERS_SECRET, id, customer, "12 € für Zoë");
-        let answer = Connection::to(self.gateway.ingress).deliver(&order).await;
-        answer.expect("an answer")
+        self.gateway.send(&order).await
     }
 
     pub async fn queued(&self) -> Vec<Value> {
-        self.gateway.events().await.expect("the queue's messages")
+        self.gateway.queued().await
     }
 
     /// Runs a command of the worker and expects this exit code.

@@ -11,6 +11,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use aws_sdk_sqs::types::Message;
 use hookgate::failpoint::{BEFORE_CHECKPOINT, INSIDE_LONG_TASK, INSIDE_MIGRATION};
 use hookgate::queue::consume::{QueueId, ReceiptHandle};
+use hookgate_tests::assert::assert_contains;
 use hookgate_tests::gateway::{Gateway, StartError, command};
 use hookgate_tests::provider::Connection;
 use redb::{
@@ -134,8 +135,7 @@ fn assert_format(data: &Path, version: u8) {
 
 /// Starts a gateway, and checks that it has completed the migration.
 async fn migrated(directory: &Path) -> Gateway {
-    let started = Gateway::start(directory, &SECRETS).await;
-    let gateway = started.unwrap_or_else(|error| panic!("no start: {error}"));
+    let gateway = Gateway::serve(directory, &SECRETS).await;
     assert_format(&directory.join("data"), 2);
     assert!(!directory.join("data/MIGRATING").exists());
     gateway
@@ -194,14 +194,11 @@ async fn assert_consumed_state(gateway: &Gateway, hidden_until: u64) {
     for (id, first_answer) in state["answers"].as_object().expect("answers") {
         let (customer, _) = id.split_once('-').expect("a customer");
         let order = world::order("acme/orders", ORDERS_SECRET, id, customer, "12 € für Zoë");
-        let answer = provider.deliver(&order).await.expect("an answer");
+        let answer = provider.send(&order).await;
         assert_eq!((answer.status, answer.duplicate), (200, true), "{id}");
         assert_eq!(answer.body, first_answer.as_str().expect("text"), "{id}");
     }
-    let (events, before) = (
-        gateway.events().await.expect("its events"),
-        &state["queued"],
-    );
+    let (events, before) = (gateway.queued().await, &state["queued"]);
     let in_flight = json!({"receives": 2, "visible_at": hidden_until});
     assert_eq!(events.len(), 2);
     assert!(
@@ -293,7 +290,7 @@ async fn a_damaged_old_file_is_rejected_and_kept() {
     let Err(StartError::Ended { stderr, .. }) = Gateway::start(&release, &[]).await else {
         panic!("the gateway did not exit");
     };
-    assert!(stderr.contains("data/hookgate.redb is damaged"), "{stderr}");
+    assert_contains(&stderr, "data/hookgate.redb is damaged");
     assert_format(&data, 1);
     // Any attempt to open the file changes the flags in byte 9.
     let after = fs::read(data.join(DATABASE)).unwrap();

@@ -1,10 +1,5 @@
 //! Finds the changes between two OpenAPI documents that would break a client.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "a failure in a helper is a failure of the test"
-)]
-
 use std::collections::BTreeSet;
 use std::fs::File;
 

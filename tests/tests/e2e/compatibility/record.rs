@@ -1,10 +1,10 @@
 //! Records the fixtures of a new release with that release's own binaries. See `tests/compatibility/README.md`.
 
+use hookgate_tests::poll::until;
 use serde_json::{Map, json};
 
 use super::deployment::{Deployment, ParkingStore, event, release_directory, write_json};
 use super::{single, surface};
-use crate::world::until;
 
 /// The application's function in PostgreSQL. It has no unique key, so a repeated call would show as a second row.
 const APPLICATION: &str = "

@@ -1,11 +1,6 @@
 //! Tests that this build takes over the stores of an earlier release's `hookgate serve`: the queue and claims, backlogs,
 //! parked keys, the history, the control store, large bodies and the spill.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "a failure in a helper is a failure of the test"
-)]
-
 mod installation;
 mod record;
 
@@ -13,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 
 use hookgate_tests::http_server::RecordedRequest;
+use hookgate_tests::poll::{until, until_zero};
 use hookgate_tests::{gateway, sign, worker};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
@@ -23,7 +19,7 @@ use super::deployment::{ParkingStore, SECRETS, describe_request, read_json, rele
 use super::remote_store::RemoteStore;
 use super::upgrade::assert_keeps;
 use super::{copy, files, openapi};
-use crate::world::{self, until_zero};
+use crate::world;
 
 /// The directories of `tests/compatibility` that have fixtures of the single program.
 const RELEASES: [&str; 1] = ["75e5b73"];
@@ -206,7 +202,7 @@ async fn takes_over(release: &str, store: ParkingStore, archive: &str) {
     }
     // Some metrics appear only after a periodic task has run.
     for name in state.metrics.difference(&site.metrics().await) {
-        world::until(name, || async { site.metrics().await.contains(name) }).await;
+        until(name, || async { site.metrics().await.contains(name) }).await;
     }
 }
 

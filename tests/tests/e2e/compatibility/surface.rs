@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use hookgate_tests::cli;
 use hookgate_tests::gateway::{Gateway, built};
 use hookgate_tests::worker::Worker;
 use tokio::process::Command;
@@ -13,9 +14,7 @@ async fn output(line: &str) -> String {
     let (directory, mut words) = (world::directory(), line.split(' '));
     let mut command = Command::new(built(words.next().expect("a program")));
     command.args(words).current_dir(directory.path());
-    let output = command.output().await.expect("it runs");
-    assert!(output.status.success(), "{line}: {output:?}");
-    String::from_utf8(output.stdout).expect("text")
+    cli::expect(&mut command, 0).await.stdout
 }
 
 /// Returns every command, alone and with each of its long flags.

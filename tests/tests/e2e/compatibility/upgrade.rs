@@ -3,12 +3,12 @@
 
 use std::collections::BTreeSet;
 
+use hookgate_tests::poll::until;
 use hookgate_tests::worker::Destination;
 use serde_json::{Value, json};
 
 use super::deployment::{Deployment, ParkingStore, event, read_json, release_directory};
 use super::surface;
-use crate::world::until;
 
 /// The directories of `tests/compatibility` that `record.rs` wrote.
 const RELEASES: [&str; 2] = ["af32e6d", "75e5b73"];

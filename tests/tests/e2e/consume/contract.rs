@@ -11,11 +11,11 @@ use std::time::{Duration, Instant};
 
 use aws_sdk_sqs::Error;
 use aws_sdk_sqs::types::{ChangeMessageVisibilityBatchRequestEntry, Message};
+use hookgate_tests::poll::{DEADLINE, until};
 use tokio::task::JoinSet;
 
 use super::Consumed;
 use super::client::{Consumer, code, entry, ids, made_up, messages, receipt, system};
-use crate::world::{DEADLINE, until};
 
 macro_rules! contract {
     ($($case:ident $(but $wrong:literal)?,)*) => {$(

@@ -3,14 +3,15 @@
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
+use hookgate_tests::assert::assert_contains;
 use hookgate_tests::gateway::built;
+use hookgate_tests::poll::until;
 use hookgate_tests::provider::{Connection, Signed};
 use hookgate_tests::sign;
 use tokio::process::Command;
 
 use super::python::{command, installed, python, run};
 use super::{Consumed, SECRET};
-use crate::world::until;
 
 const PYTHON: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
@@ -42,10 +43,7 @@ async fn consumed_by(program: &Path, arguments: &[&str]) -> Vec<String> {
                 &[("X-Signature", &signature), ("X-Id", id)],
                 body,
             );
-            let answer = Connection::to(consumed.gateway.ingress)
-                .deliver(&signed)
-                .await;
-            assert_eq!(answer.expect("an answer").status, 202);
+            consumed.gateway.assert_status(&signed, 202).await;
         }
         let child = command(&consumed, program, arguments)
             .stdout(Stdio::piped())
@@ -75,8 +73,8 @@ async fn does_what_the_page_says(source: &str, program: &Path, arguments: &[&str
     assert!(lines < 60, "{source} has {lines} lines");
     for said in consumed_by(program, arguments).await {
         assert_eq!(said.lines().count(), 5, "{said}");
-        assert!(said.contains(" hmac.event 3 a\u{fffd}z\n"), "{said}");
-        assert!(said.contains(" hmac.event 0 \n"), "{said}");
+        assert_contains(&said, " hmac.event 3 a\u{fffd}z\n");
+        assert_contains(&said, " hmac.event 0 \n");
     }
 }
 

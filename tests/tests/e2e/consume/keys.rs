@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt as _;
 
+use hookgate_tests::assert::assert_contains;
+use hookgate_tests::poll::until;
+
 use super::client::{Consumer, code};
 use super::{Consumed, configured, hookgate};
-use crate::world::until;
 
 const FIRST: &str = "access_keys.first = \"file:first.key\"";
 
@@ -34,9 +36,9 @@ async fn keys_are_made_replaced_and_revoked_without_a_restart() {
     ));
     let [key, config] = ["first.key", "hookgate.toml"].map(|name| directory.path().join(name));
     let (_, said, _) = hookgate(&directory, "check").await;
-    assert!(
-        said.contains("hint: `hookgate queue keys new first` creates the file"),
-        "{said}"
+    assert_contains(
+        &said,
+        "hint: `hookgate queue keys new first` creates the file",
     );
     let (_, first, _) = hookgate(&directory, "queue keys new").await;
     assert_eq!(

@@ -1,12 +1,13 @@
 //! Tests the embedded queue's depth, high and low water marks, and retention: when each limit takes effect and where an
 //! operator can see it.
 
+use hookgate_tests::assert::assert_contains;
+use hookgate_tests::poll::until;
 use serde_json::{Value, json};
 
 use super::client::code;
 use super::{Consumed, LISTEN, configured, hookgate};
 use crate::compatibility::migration::old_directory;
-use crate::world::until;
 
 const MARKS: &str = "[queue.pressure]\nhigh_water = 3\nlow_water = 2\npoll = \"50ms\"\n";
 const VISIBLE: &str = "hookgate_queue_depth{state=\"visible\"}";
@@ -19,7 +20,7 @@ async fn fill(gateway: &Consumed) {
         number += 1;
         async move {
             let status = gateway.deliver(&format!("z{number}"), "z").await;
-            status == 429 && gateway.readyz().await["pressure"] == "full"
+            status == 429 && gateway.gateway.readiness().await["pressure"] == "full"
         }
     })
     .await;
@@ -34,11 +35,14 @@ async fn fill(gateway: &Consumed) {
 async fn water_marks_hold_from_the_first_consumer_on() {
     let gateway = Consumed::start(MARKS).await;
     gateway.accept(&["a1", "a2", "a3", "a4"]).await;
-    gateway.shows(VISIBLE, 4).await;
+    gateway.gateway.until_metric(VISIBLE, 4).await;
     gateway.accept(&["a5"]).await;
-    assert_eq!(gateway.readyz().await["queue"]["limits"], "pending");
+    assert_eq!(
+        gateway.gateway.readiness().await["queue"]["limits"],
+        "pending"
+    );
     gateway.consumer().receive(10).await;
-    gateway.shows(IN_FLIGHT, 5).await;
+    gateway.gateway.until_metric(IN_FLIGHT, 5).await;
     gateway.accept(&["b1"]).await;
 
     let gateway = gateway.restart().await;
@@ -70,7 +74,7 @@ async fn metrics_readyz_and_the_list_tell_depth_age_and_what_is_in_flight() {
     assert_eq!(code(queue.hide(&queue.receive(1).await[0], 0).await), "ok");
     queue.receive(2).await;
     for (metric, value) in [(VISIBLE, 3), (IN_FLIGHT, 2), ("hookgate_dead_letters", 1)] {
-        gateway.shows(metric, value).await;
+        gateway.gateway.until_metric(metric, value).await;
     }
     let oldest = "hookgate_oldest_message_seconds{queue=\"events.fifo\"}";
     until(oldest, async || {
@@ -80,14 +84,14 @@ async fn metrics_readyz_and_the_list_tell_depth_age_and_what_is_in_flight() {
 
     let list = format!("events list --admin {}", gateway.gateway.admin);
     let (_, text, _) = hookgate(&gateway.directory, &list).await;
-    assert!(
-        text.contains("5 events\n3 waiting, 2 in flight, 1 dead; the oldest arrived "),
-        "{text}"
+    assert_contains(
+        &text,
+        "5 events\n3 waiting, 2 in flight, 1 dead; the oldest arrived ",
     );
     let (_, text, _) = hookgate(&gateway.directory, &format!("{list} --json")).await;
     let listed: Value = serde_json::from_str(&text).expect("JSON");
     assert_eq!(listed["events"][0]["receives"], 1);
-    for told in [listed, gateway.readyz().await] {
+    for told in [listed, gateway.gateway.readiness().await] {
         let of =
             ["visible", "in_flight", "dead_letters", "limits"].map(|name| &told["queue"][name]);
         assert_eq!(json!(of), json!([3, 2, 1, "on"]));
@@ -143,18 +147,16 @@ async fn assert_old_messages_are_kept(count: u32) {
     ));
     old_directory(&directory.path().join("data"), count.into()).expect("a directory of 0.1.0");
     let (_, said, _) = hookgate(&directory, "check").await;
-    assert!(
-        said.contains(&format!(
-            "(up to sequence number {count} in data) are kept for 1h from that moment"
-        )),
-        "{said}"
+    assert_contains(
+        &said,
+        &format!("(up to sequence number {count} in data) are kept for 1h from that moment"),
     );
 
     let gateway = Consumed::serve(directory, &[]).await;
-    gateway.shows(VISIBLE, count.into()).await;
+    gateway.gateway.until_metric(VISIBLE, count.into()).await;
     gateway.accept(&["a1"]).await;
     assert_eq!(gateway.consumer().receive(10).await.len(), 10);
-    gateway.shows(IN_FLIGHT, 10).await;
+    gateway.gateway.until_metric(IN_FLIGHT, 10).await;
     gateway.accept(&["a2"]).await;
     let visible = count as usize + 2 - 10;
     assert_eq!(gateway.consumer().depth().await, (visible, 10));

@@ -3,6 +3,7 @@
 
 use std::path::{Path, PathBuf};
 
+use hookgate_tests::cli;
 use tokio::process::Command;
 
 use super::{ACCESS_SECRET, Consumed};
@@ -102,13 +103,8 @@ pub fn command(consumed: &Consumed, program: &Path, arguments: &[&str]) -> Comma
 
 /// Runs a consumer program to completion and returns its output.
 pub async fn run(consumed: &Consumed, program: &Path, arguments: &[&str]) -> String {
-    let output = command(consumed, program, arguments)
-        .output()
-        .await
-        .expect("it runs");
-    let said = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert!(output.status.success(), "{said}");
-    String::from_utf8_lossy(&output.stdout).into_owned()
+    let mut command = command(consumed, program, arguments);
+    cli::expect(&mut command, 0).await.stdout
 }
 
 #[tokio::test]

@@ -6,11 +6,11 @@ use std::iter::repeat_with;
 
 use aws_sdk_sqs::types::Message;
 use hookgate::failpoint::{AFTER_RELOCATION, BEFORE_CHECKPOINT, BEFORE_RECLAIM};
+use hookgate_tests::poll::until;
 use serde_json::Value;
 
 use super::client::{code, ids};
 use super::{Consumed, hookgate};
-use crate::world::until;
 
 const CONFIG: &str = "[queue.pressure]\npoll = \"50ms\"\n[queue.embedded]\nmax_receives = 1\n";
 
@@ -53,7 +53,7 @@ impl SegmentContents {
         let large = queue.receive(10).await;
         assert_eq!(large.len(), 10);
         gateway.accept(&KEPT[2..]).await;
-        let mut kept = gateway.gateway.events().await.expect("its events");
+        let mut kept = gateway.gateway.queued().await;
         kept.retain(|event| event["group_id"] != "acme.orders.z");
         assert_eq!(kept.len(), 3);
         let contents = Self {
@@ -66,10 +66,7 @@ impl SegmentContents {
     }
 
     async fn assert_messages(&self, gateway: &Consumed) {
-        assert_eq!(
-            gateway.gateway.events().await.expect("its events"),
-            self.kept
-        );
+        assert_eq!(gateway.gateway.queued().await, self.kept);
         assert_eq!(gateway.consumer().depth().await, (2, 1));
         assert_eq!(gateway.consumer().dead().depth().await, (1, 0));
     }

@@ -2,6 +2,7 @@
 //! these requests.
 
 use aws_sdk_sqs::error::ProvideErrorMetadata as _;
+use hookgate_tests::assert::assert_contains;
 use hookgate_tests::provider::{Connection, Signed};
 
 use super::client::{Consumer, code};
@@ -23,10 +24,7 @@ async fn an_unknown_key_and_a_wrong_secret_receive_nothing() {
         assert_eq!(code(stranger.receiving(1).send().await), expected);
     }
     let unsigned = Signed::post("", &[("x-amz-target", "AmazonSQS.ReceiveMessage")], "{}");
-    let answer = Connection::to(gateway.queue())
-        .deliver(&unsigned)
-        .await
-        .expect("an answer");
+    let answer = Connection::to(gateway.queue()).send(&unsigned).await;
     assert_eq!(answer.status, 403);
     assert!(String::from_utf8_lossy(&answer.body).contains("#MissingAuthenticationToken"));
     assert_eq!(gateway.consumer().depth().await, (1, 0));
@@ -126,8 +124,8 @@ async fn a_client_of_the_query_protocol_gets_its_error_as_xml() {
     let answer = answer.expect("an answer");
     assert_eq!(answer.header("content-type"), Some("text/xml"));
     let body = String::from_utf8_lossy(&answer.body);
-    assert!(body.contains("<Code>IncompleteSignature</Code>"), "{body}");
-    assert!(body.contains("query protocol: upgrade the SDK"), "{body}");
+    assert_contains(&body, "<Code>IncompleteSignature</Code>");
+    assert_contains(&body, "query protocol: upgrade the SDK");
 }
 
 #[tokio::test]

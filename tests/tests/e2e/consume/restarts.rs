@@ -6,10 +6,10 @@ use std::time::{Duration, Instant};
 
 use aws_sdk_sqs::types::Message;
 use hookgate::failpoint::{AFTER_COMMIT, BEFORE_COMMIT, INSIDE_COMMIT};
+use hookgate_tests::poll::{DEADLINE, until};
 
 use super::Consumed;
 use super::client::{code, ids, messages, system};
-use crate::world::{DEADLINE, until};
 
 /// The fail points of the single transaction that each operation uses, and whether the change is durable at that point.
 const POINTS: [(&str, bool); 3] = [
@@ -198,7 +198,10 @@ async fn a_long_poll_does_not_hold_up_a_drain() {
     let consumed = Consumed::start("").await;
     let queue = consumed.consumer();
     let waiting = tokio::spawn(async move { queue.wait().await });
-    consumed.shows("hookgate_consumers_waiting", 1).await;
+    consumed
+        .gateway
+        .until_metric("hookgate_consumers_waiting", 1)
+        .await;
     let began = Instant::now();
     let status = consumed.gateway.terminate().await.expect("it ends");
     assert!(status.success(), "{status}");

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
+use hookgate_tests::assert::assert_contains;
 use hookgate_tests::gateway::provider_id;
 use hookgate_tests::provider::Answer;
 use serde_json::Value;
@@ -261,6 +262,6 @@ mod tests {
         twice.promises.extend(seen(0, 1, "d-a").promises);
         let queue = [message("a", "d-a")];
         let said = violations(&[event("a")], &[twice], &queue).join("; ");
-        assert!(said.contains("answers that do not agree"), "{said}");
+        assert_contains(&said, "answers that do not agree");
     }
 }

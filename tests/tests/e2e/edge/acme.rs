@@ -2,6 +2,8 @@
 
 use std::os::unix::fs::PermissionsExt as _;
 
+use hookgate_tests::poll::until;
+
 use super::pki::presented;
 use super::*;
 
@@ -12,7 +14,7 @@ struct Pebble {
 }
 
 /// Starts Pebble with a certificate lifetime in seconds, and creates a site that orders from it.
-async fn start(lifetime: u32) -> (Site, Pebble) {
+async fn start(lifetime: u32) -> (AppSite, Pebble) {
     let [ingress, acme, management, dns, dns_management] = std::array::from_fn(|_| free_address());
     let settings = format!(
         "server.acme = {{ domains = ['{HOST}'], email = 'ops@example.test', \
@@ -79,7 +81,7 @@ async fn a_certificate_is_ordered_and_reused_until_the_domains_change() {
     assert_contains(&site.run("check").await, "443");
     let gateway = site.serve().await;
     pebble.certifies(&gateway, HOST).await;
-    logs(&site, "the certificate was issued").await;
+    site.logs("the certificate was issued").await;
     let first = presented(&pebble.root, gateway.ingress, HOST).await;
     let stored = fs::read_dir(site.path().join("data/acme"))
         .unwrap()
@@ -103,9 +105,9 @@ async fn a_certificate_is_ordered_and_reused_until_the_domains_change() {
     assert_eq!(presented(&pebble.root, gateway.ingress, HOST).await, first);
     let client = TlsClient::new(&pebble.root, None, &rustls::version::TLS12);
     assert_eq!(client.deliver(&gateway).await, Some(202));
-    assert!(gateway.terminate().await.unwrap().success());
+    gateway.stop().await;
     assert_eq!(
-        read(&site, "log").matches("ordering a certificate").count(),
+        site.read("log").matches("ordering a certificate").count(),
         1
     );
 
@@ -118,7 +120,7 @@ async fn a_certificate_is_ordered_and_reused_until_the_domains_change() {
     drop(pebble);
     edit(&site, "more.example.test", "other.example.test");
     let gateway = site.serve().await;
-    logs(&site, "the certificate could not be ordered").await;
+    site.logs("the certificate could not be ordered").await;
     assert_eq!(client.deliver(&gateway).await, Some(202));
 }
 
@@ -133,7 +135,9 @@ async fn a_certificate_is_renewed_without_a_restart() {
         current().await.is_some_and(|new| new != first)
     })
     .await;
-    shows(&gateway, &gauge("renewal_failing", "server.acme"), 0).await;
+    gateway
+        .until_metric(&gauge("renewal_failing", "server.acme"), 0)
+        .await;
 }
 
 #[tokio::test]
@@ -142,8 +146,10 @@ async fn an_unreachable_authority_is_reported_and_the_gateway_keeps_running() {
     drop(pebble);
     site.run("check").await;
     let gateway = site.serve().await;
-    logs(&site, "the certificate could not be ordered").await;
-    shows(&gateway, &gauge("renewal_failing", "server.acme"), 1).await;
+    site.logs("the certificate could not be ordered").await;
+    gateway
+        .until_metric(&gauge("renewal_failing", "server.acme"), 1)
+        .await;
     assert_ne!(status(1, &gateway, &delivery(&[])).await, Some(202));
-    assert!(gateway.terminate().await.unwrap().success());
+    gateway.stop().await;
 }

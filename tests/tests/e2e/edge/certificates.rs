@@ -4,6 +4,7 @@ use std::cell::Cell;
 use std::os::unix::fs::symlink;
 
 use futures_util::future::join_all;
+use hookgate_tests::poll::until;
 use rustix::process::Signal;
 
 use super::*;
@@ -27,14 +28,11 @@ async fn a_hangup_replaces_the_certificate_of_every_listener() {
     ];
     for (name, address) in names.into_iter().zip(addresses) {
         authority.sees(address, HOST, &next).await;
-        shows(
-            &gateway,
-            &gauge("expiry_timestamp_seconds", name),
-            next.expiry,
-        )
-        .await;
+        gateway
+            .until_metric(&gauge("expiry_timestamp_seconds", name), next.expiry)
+            .await;
     }
-    logs(&site, "the certificate was replaced").await;
+    site.logs("the certificate was replaced").await;
 }
 
 #[tokio::test]
@@ -78,7 +76,7 @@ async fn a_certificate_is_replaced_while_the_configuration_is_broken() {
     let (site, authority) = tls_site(&[TLS]).await;
     let gateway = site.serve().await;
     write(&site, "hookgate.toml", "[server");
-    shows(&gateway, "hookgate_reload_refused", 1).await;
+    gateway.until_metric("hookgate_reload_refused", 1).await;
     let next = authority.issue(HOST);
     next.install(&site, "hooks");
     authority.sees(gateway.ingress, HOST, &next).await;
@@ -107,17 +105,14 @@ async fn a_bad_replacement_leaves_the_previous_certificate_in_use() {
     let failing = gauge("renewal_failing", "server");
     for bad in [half, half_chain, empty, mismatched, expired, early] {
         install(&bad);
-        shows(&gateway, &failing, 1).await;
+        gateway.until_metric(&failing, 1).await;
         authority.sees(gateway.ingress, HOST, &good).await;
         install(&good);
-        shows(&gateway, &failing, 0).await;
+        gateway.until_metric(&failing, 0).await;
     }
-    logs(
-        &site,
-        "the new certificate is rejected; the previous one stays in use",
-    )
-    .await;
-    assert!(!read(&site, "log").contains(good.key.lines().nth(2).unwrap()));
+    site.logs("the new certificate is rejected; the previous one stays in use")
+        .await;
+    assert!(!site.read("log").contains(good.key.lines().nth(2).unwrap()));
 }
 
 #[tokio::test]
@@ -127,7 +122,7 @@ async fn pem_files_may_have_a_byte_order_mark_and_crlf() {
         write(
             &site,
             file,
-            &format!("\u{feff}{}", read(&site, file).replace('\n', "\r\n")),
+            &format!("\u{feff}{}", site.read(file).replace('\n', "\r\n")),
         );
     }
     let gateway = site.serve().await;
@@ -159,12 +154,12 @@ async fn sni_prefers_an_exact_name_then_a_wildcard_then_the_default() {
         ] {
             authority.sees(gateway.ingress, name, expected).await;
         }
-        shows(
-            &gateway,
-            &gauge("expiry_timestamp_seconds", "server.certificates.c"),
-            exact.expiry,
-        )
-        .await;
+        gateway
+            .until_metric(
+                &gauge("expiry_timestamp_seconds", "server.certificates.c"),
+                exact.expiry,
+            )
+            .await;
     }
 }
 
@@ -175,10 +170,10 @@ async fn expiry_is_a_warning_unless_most_of_a_short_lifetime_is_left() {
         authority.issue_for(HOST, days).install(&site, "hooks");
         assert_contains(&site.run("check").await, warning);
         let gateway = site.serve().await;
-        logs(&site, warning).await;
-        shows(&gateway, &gauge("expiring", "server"), 1).await;
+        site.logs(warning).await;
+        gateway.until_metric(&gauge("expiring", "server"), 1).await;
         authority.issue_for(HOST, [-1, 5]).install(&site, "hooks");
-        shows(&gateway, &gauge("expiring", "server"), 0).await;
+        gateway.until_metric(&gauge("expiring", "server"), 0).await;
         assert!(!site.run("check").await.contains("expires on"));
     }
 }
@@ -218,10 +213,12 @@ async fn a_reload_cannot_leave_a_listener_without_a_valid_certificate() {
     authority.issue_for(HOST, [-9, -1]).install(&site, "next");
     let renamed = "server.certificates.next = { certificate = 'next.pem', key = 'next.key' }";
     edit(&site, TLS, renamed);
-    logs(&site, "server.certificates.next: the certificate expired").await;
+    site.logs("server.certificates.next: the certificate expired")
+        .await;
     edit(&site, renamed, "");
-    logs(&site, "changes in [server] take effect at the next start").await;
+    site.logs("changes in [server] take effect at the next start")
+        .await;
     authority.issue(HOST).install(&site, "hooks");
-    logs(&site, "the certificate was replaced").await;
+    site.logs("the certificate was replaced").await;
     assert_eq!(authority.client(None).deliver(&gateway).await, Some(202));
 }

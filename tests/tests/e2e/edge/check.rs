@@ -43,7 +43,7 @@ async fn mistakes_are_errors_that_name_their_key() {
 
 #[tokio::test]
 async fn trusting_every_address_is_a_warning() {
-    let site = Site::new(&["server.trusted_proxies = ['0.0.0.0/0']"]).await;
+    let site = AppSite::new(&["server.trusted_proxies = ['0.0.0.0/0']"]).await;
     let text = site.run("check").await;
     assert_contains(&text, "warning");
     assert_contains(&text, "trusted_proxies");

@@ -1,5 +1,6 @@
 //! Tests sources that require a client certificate.
 
+use hookgate_tests::poll::until;
 use rcgen::{CertificateParams, DnType, ExtendedKeyUsagePurpose, SanType};
 
 use super::senders::call;
@@ -56,7 +57,9 @@ async fn only_the_right_certificate_passes_and_other_sources_are_unaffected() {
             "{case}"
         );
     }
-    shows(&gateway, &rejected("client-certificate"), 12).await;
+    gateway
+        .until_metric(&rejected("client-certificate"), 12)
+        .await;
     site.prints("rejects show", "client-certificate").await;
 }
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use hookgate_tests::poll::until;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use rustls::crypto::ring::{default_provider, sign::any_supported_type};
 use rustls::pki_types::pem::PemObject as _;
@@ -79,7 +80,7 @@ impl Authority {
 
 impl Identity {
     /// Writes `STEM.pem` and `STEM.key`.
-    pub fn install(&self, site: &Site, stem: &str) {
+    pub fn install(&self, site: &AppSite, stem: &str) {
         write(site, &format!("{stem}.pem"), &self.certificate);
         write(site, &format!("{stem}.key"), &self.key);
     }

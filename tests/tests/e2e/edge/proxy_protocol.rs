@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use hookgate_tests::poll::until;
 
 use super::*;
 
@@ -26,7 +27,7 @@ fn v2(host: u8, padding: u16) -> Vec<u8> {
 
 #[tokio::test]
 async fn the_header_names_the_sender_only_from_a_trusted_peer() {
-    let site = Site::new(&[TRUSTED, PROXY, ALLOW]).await;
+    let site = AppSite::new(&[TRUSTED, PROXY, ALLOW]).await;
     edit(&site, "127.0.0.1:0", &free_address().to_string());
     let gateway = site.serve().await;
     for (peer, header, expected) in [
@@ -78,7 +79,7 @@ async fn a_header_may_arrive_byte_by_byte_before_tls() {
 
 #[tokio::test]
 async fn a_truncated_or_endless_header_closes_the_connection() {
-    let site = Site::new(&[TRUSTED, PROXY, "server.header_timeout = '1s'"]).await;
+    let site = AppSite::new(&[TRUSTED, PROXY, "server.header_timeout = '1s'"]).await;
     let gateway = site.serve().await;
     let headers = [
         vec![],
@@ -100,12 +101,12 @@ async fn a_truncated_or_endless_header_closes_the_connection() {
         tokio::join!(stalled, trickle)
     });
     assert_eq!(both.await.unwrap().0, [None; 4]);
-    logs(&site, "no valid PROXY header").await;
+    site.logs("no valid PROXY header").await;
 }
 
 #[tokio::test]
 async fn the_connection_limit_counts_senders_and_exempts_proxies() {
-    let site = Site::new(&[TRUSTED, PROXY, "server.max_connections_per_address = 1"]).await;
+    let site = AppSite::new(&[TRUSTED, PROXY, "server.max_connections_per_address = 1"]).await;
     let gateway = site.serve().await;
     let mut open = Vec::new();
     for sender in ["192.0.2.1", "192.0.2.2", "10.0.0.1", "10.0.0.1"] {
@@ -123,7 +124,7 @@ async fn the_connection_limit_counts_senders_and_exempts_proxies() {
     }
     let another = async || status(1, &gateway, &[v2(1, 0), delivery(&[])].concat()).await;
     assert_eq!(another().await, None);
-    logs(&site, "too many connections from one address").await;
+    site.logs("too many connections from one address").await;
     drop(open);
     until("the sender may connect again", async || {
         another().await == Some(202)

@@ -1,5 +1,8 @@
 //! Tests forwarding headers, `allow_from`, and where the sender's address is shown.
 
+use hookgate_tests::poll::until;
+use hookgate_tests::provider::Connection;
+
 use super::*;
 
 const ALLOW: &str =
@@ -8,7 +11,7 @@ const XFF: &str = "X-Forwarded-For";
 
 #[tokio::test]
 async fn forwarding_headers_count_only_from_a_trusted_peer() {
-    let site = Site::new(&[TRUSTED, ALLOW]).await;
+    let site = AppSite::new(&[TRUSTED, ALLOW]).await;
     let gateway = site.serve().await;
     let conflicting = [(XFF, "198.51.100.1"), ("Forwarded", "for=192.0.2.1")];
     for (headers, expected) in [
@@ -54,7 +57,7 @@ async fn forwarding_headers_count_only_from_a_trusted_peer() {
 
 #[tokio::test]
 async fn the_allowlist_is_checked_before_the_body_is_read() {
-    let site = Site::new(&[ALLOW]).await;
+    let site = AppSite::new(&[ALLOW]).await;
     let gateway = site.serve().await;
     for expect in ["", "Expect: 100-continue\r\n"] {
         let head = format!(
@@ -68,7 +71,7 @@ async fn the_allowlist_is_checked_before_the_body_is_read() {
             .unwrap();
         assert_eq!(String::from_utf8_lossy(&line), "HTTP/1.1 403");
     }
-    shows(&gateway, &rejected("address"), 2).await;
+    gateway.until_metric(&rejected("address"), 2).await;
     assert_eq!(
         status(2, &gateway, &serialize(&github("a1", 200), &[])).await,
         Some(202)
@@ -77,7 +80,7 @@ async fn the_allowlist_is_checked_before_the_body_is_read() {
 
 #[tokio::test]
 async fn the_sender_appears_in_the_log_the_rejections_and_the_history() {
-    let site = Site::new(&[TRUSTED, ALLOW, DELIVER, "[history]"]).await;
+    let site = AppSite::new(&[TRUSTED, ALLOW, DELIVER, "[history]"]).await;
     let gateway = site.serve().await;
     for sender in ["192.0.2.1", "2001:db8::2", "198.51.100.3"] {
         status(
@@ -95,7 +98,7 @@ async fn the_sender_appears_in_the_log_the_rejections_and_the_history() {
     assert_eq!(shown["sender"], "198.51.100.3");
     assert_eq!(shown["kind"], "address");
     until("the sender is logged", async || {
-        read(&site, "log")
+        site.read("log")
             .replace('"', "")
             .contains("sender=198.51.100.3")
     })
@@ -110,22 +113,15 @@ pub async fn call(
     body: &Value,
     expected: u16,
 ) -> Value {
-    let (method, path) = line.split_once(' ').unwrap();
-    let mut request = Signed::post(
-        "",
-        &[("authorization", &format!("Bearer {token}"))],
-        body.to_string(),
-    );
-    (request.method, request.target) = (method.into(), format!("/api/v1/{path}"));
-    let mut connection = hookgate_tests::provider::Connection::to(gateway.api.unwrap());
-    let answer = connection.deliver(&request).await.unwrap();
+    let request = Signed::api(token, line, body.to_string());
+    let answer = Connection::to(gateway.api.unwrap()).send(&request).await;
     assert_eq!(answer.status, expected, "{line}: {:?}", answer.body);
     serde_json::from_slice(&answer.body).unwrap()
 }
 
 #[tokio::test]
 async fn a_tenant_sets_an_allowlist_through_the_api() {
-    let site = Site::new(&[API, "[history]"]).await;
+    let site = AppSite::new(&[API, "[history]"]).await;
     write(&site, "api.key", API_KEY);
     let gateway = site.serve().await;
     call(&gateway, API_KEY, "PUT tenants/shop", &json!({}), 201).await;

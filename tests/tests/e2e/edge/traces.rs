@@ -19,7 +19,7 @@ const NEVER: &str = "TRACES_SAMPLER=parentbased_traceidratio TRACES_SAMPLER_ARG=
 const DELIVERED: &str = "hookgate_worker_delivery_seconds_count";
 
 /// Returns a command that exports to `collector`. `variables` are assignments without the prefix `OTEL_`.
-fn traced(site: &Site, arguments: &str, collector: SocketAddr, variables: &str) -> Command {
+fn traced(site: &AppSite, arguments: &str, collector: SocketAddr, variables: &str) -> Command {
     let mut command = site.command(arguments);
     command.env("OTEL_EXPORTER_OTLP_ENDPOINT", format!("http://{collector}"));
     for assignment in variables.split_whitespace() {
@@ -29,13 +29,8 @@ fn traced(site: &Site, arguments: &str, collector: SocketAddr, variables: &str) 
     command
 }
 
-async fn serve(site: &Site, collector: SocketAddr, variables: &str) -> Gateway {
-    Box::pin(Gateway::spawn(
-        traced(site, "serve", collector, variables),
-        site.path(),
-    ))
-    .await
-    .unwrap()
+async fn serve(site: &AppSite, collector: SocketAddr, variables: &str) -> Gateway {
+    Gateway::launch(traced(site, "serve", collector, variables), site.path()).await
 }
 
 /// Sends an event with [`FOREIGN`], and returns the id of its own trace.
@@ -48,17 +43,14 @@ async fn send(gateway: &Gateway) -> String {
 }
 
 /// Waits for the application's first request, and returns its `traceparent`.
-async fn forwarded(site: &Site) -> String {
-    until("the event arrives", async || {
-        !site.application.requests().is_empty()
-    })
-    .await;
+async fn forwarded(site: &AppSite) -> String {
+    site.application.until_requests(1).await;
     site.application.requests()[0].header("traceparent")
 }
 
 /// Stops the gateway, and returns all exported spans, sorted by name and start.
 async fn finish(gateway: Gateway, collector: &MockServer) -> Vec<Value> {
-    assert!(gateway.terminate().await.unwrap().success());
+    gateway.stop().await;
     let mut file = tempfile::NamedTempFile::new().unwrap();
     for request in collector.requests() {
         assert_eq!(request.line(), "POST /v1/traces");
@@ -114,11 +106,11 @@ async fn one_trace_reaches_the_application_and_is_flushed_at_shutdown() {
     });
     let application = application.await.unwrap();
     let url = format!("http://{}/private", application.address);
-    let site = Site::new(&[&DELIVER.replace("@APPLICATION@", &url)]).await;
+    let site = AppSite::new(&[&DELIVER.replace("@APPLICATION@", &url)]).await;
     let collector = MockServer::with_status(200).await.unwrap();
     let gateway = serve(&site, collector.address, "BSP_SCHEDULE_DELAY=60000").await;
     let trace = send(&gateway).await;
-    shows(&gateway, DELIVERED, 1).await;
+    gateway.until_metric(DELIVERED, 1).await;
     assert!(collector.requests().is_empty());
     let spans = finish(gateway, &collector).await;
     assert_trace(
@@ -147,13 +139,15 @@ async fn two_backends_have_a_span_for_each_step() {
         "store = {{ kind = 'redis', redis.nodes = ['{}'] }}",
         redis.url()
     );
-    let site = Site::new(&[&sqs, &store]).await;
+    let site = AppSite::new(&[&sqs, &store]).await;
     let collector = MockServer::with_status(200).await.unwrap();
     let variables = "BSP_SCHEDULE_DELAY=10 SERVICE_NAME=edge RESOURCE_ATTRIBUTES=zone=a \
         EXPORTER_OTLP_COMPRESSION=gzip EXPORTER_OTLP_HEADERS=x-key=a%20b";
     let gateway = serve(&site, collector.address, variables).await;
     let trace = send(&gateway).await;
-    shows(&gateway, "hookgate_trace_spans_exported_total", 6).await;
+    gateway
+        .until_metric("hookgate_trace_spans_exported_total", 6)
+        .await;
     let spans = finish(gateway, &collector).await;
     assert_trace(
         &spans,
@@ -174,16 +168,16 @@ async fn a_worker_follows_the_gateways_sampling_and_never_the_senders() {
         ("", NEVER, "-01", 5),
     ] {
         let admin = format!("worker.admin_listen = '{}'", free_address());
-        let site = Site::new(&[LISTEN, DELIVER, &admin]).await;
+        let site = AppSite::new(&[LISTEN, DELIVER, &admin]).await;
         let collector = MockServer::with_status(200).await.unwrap();
         let command = traced(&site, "serve --role gateway", collector.address, of_gateway);
-        let gateway = Gateway::spawn(command, site.path()).await.unwrap();
+        let gateway = Gateway::launch(command, site.path()).await;
         let command = traced(&site, "serve --role worker", collector.address, of_worker);
         let worker = Worker::spawn(command, site.path()).await.unwrap();
         send(&gateway).await;
         let parent = forwarded(&site).await;
         assert!(parent.ends_with(flags), "{of_gateway}: {parent}");
-        assert!(worker.terminate().await.unwrap().success());
+        worker.stop().await;
         assert_eq!(
             finish(gateway, &collector).await.len(),
             count,
@@ -194,7 +188,7 @@ async fn a_worker_follows_the_gateways_sampling_and_never_the_senders() {
 
 #[tokio::test]
 async fn an_unusable_variable_turns_tracing_off_but_not_the_histogram() {
-    let site = Site::new(&[DELIVER]).await;
+    let site = AppSite::new(&[DELIVER]).await;
     let collector = MockServer::with_status(200).await.unwrap();
     let grpc = "EXPORTER_OTLP_PROTOCOL=grpc";
     let output = traced(&site, "check", collector.address, grpc)
@@ -204,16 +198,16 @@ async fn an_unusable_variable_turns_tracing_off_but_not_the_histogram() {
     assert!(output.status.success());
     assert_contains(&format!("{output:?}"), "OTEL_EXPORTER_OTLP_PROTOCOL");
     let gateway = serve(&site, collector.address, grpc).await;
-    logs(&site, "tracing is off").await;
+    site.logs("tracing is off").await;
     send(&gateway).await;
     assert_eq!(forwarded(&site).await, FOREIGN);
-    shows(&gateway, DELIVERED, 1).await;
+    gateway.until_metric(DELIVERED, 1).await;
     assert!(finish(gateway, &collector).await.is_empty());
 }
 
 #[tokio::test]
 async fn a_hanging_collector_blocks_no_request_and_excess_spans_are_dropped() {
-    let site = Site::new(&[]).await;
+    let site = AppSite::new(&[]).await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let variables = "BSP_SCHEDULE_DELAY=10 BSP_MAX_QUEUE_SIZE=8 BSP_MAX_EXPORT_BATCH_SIZE=4 EXPORTER_OTLP_TIMEOUT=60000";
     let gateway = serve(&site, listener.local_addr().unwrap(), variables).await;
@@ -237,7 +231,7 @@ async fn a_hanging_collector_blocks_no_request_and_excess_spans_are_dropped() {
 
 #[tokio::test]
 async fn a_silent_collector_is_reported_and_does_not_prevent_shutdown() {
-    let site = Site::new(&[]).await;
+    let site = AppSite::new(&[]).await;
     let collector = MockServer::start(|_| None).await.unwrap();
     let gateway = serve(
         &site,
@@ -246,7 +240,7 @@ async fn a_silent_collector_is_reported_and_does_not_prevent_shutdown() {
     )
     .await;
     send(&gateway).await;
-    logs(&site, "spans cannot be exported").await;
+    site.logs("spans cannot be exported").await;
     assert!(
         gateway
             .metric("hookgate_trace_export_failures_total")
@@ -269,7 +263,7 @@ async fn a_silent_collector_is_reported_and_does_not_prevent_shutdown() {
 #[tokio::test]
 async fn the_separate_worker_program_continues_the_trace() {
     let (site, collector) = (
-        Site::new(&[LISTEN]).await,
+        AppSite::new(&[LISTEN]).await,
         MockServer::with_status(200).await.unwrap(),
     );
     let gateway = serve(&site, collector.address, "").await;
@@ -286,7 +280,7 @@ async fn the_separate_worker_program_continues_the_trace() {
     let worker = Worker::start(site.path(), &variables).await.unwrap();
     let trace = send(&gateway).await;
     assert_contains(&forwarded(&site).await, &trace);
-    assert!(worker.terminate().await.unwrap().success());
+    worker.stop().await;
     let spans = finish(gateway, &collector).await;
     assert_trace(&spans, &trace, "accept attempt authenticate delivery read");
     assert_eq!(spans[1]["service.name"], "hookgate-worker");

@@ -6,7 +6,10 @@ use std::net::SocketAddr;
 use hookgate::http::client;
 use hookgate_backends::aws::Aws;
 use hookgate_backends::proxy::{FaultProxy, Plan, Protocol};
+use hookgate_tests::assert::assert_contains;
+use hookgate_tests::cli;
 use hookgate_tests::gateway::{self, Gateway};
+use hookgate_tests::poll::until;
 use http::{HeaderMap, Method};
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -131,10 +134,8 @@ impl Account {
 
     /// Runs a command that must exit with `code` and print `text`.
     pub async fn expect(&self, words: &str, code: i32, text: &str) {
-        let output = self.command(words).output().await.unwrap();
-        let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-        assert!(said.contains(text), "{words}: no {text:?} in {said}");
-        assert_eq!(output.status.code(), Some(code), "{said}");
+        let output = cli::expect(&mut self.command(words), code).await;
+        assert_contains(&output.text(), text);
     }
 
     fn log(&self) -> String {
@@ -143,24 +144,19 @@ impl Account {
 
     /// Waits until the log contains `text`.
     pub async fn logs(&self, text: &str) {
-        world::until(text, async || self.log().contains(text)).await;
+        until(text, async || self.log().contains(text)).await;
     }
 
     /// Waits until both the log and the `/readyz` field `field` contain `text`. Returns whether the gateway is ready at
     /// that point.
     pub async fn tells(&self, gateway: &Gateway, field: &str, text: &str) -> bool {
-        let is_told = async || readyz(gateway).await[field].to_string().contains(text);
-        world::until(text, async || is_told().await && self.log().contains(text)).await;
-        let says = readyz(gateway).await;
+        let is_told = async || gateway.readiness().await[field].to_string().contains(text);
+        until(text, async || is_told().await && self.log().contains(text)).await;
+        let says = gateway.readiness().await;
         assert!(
             !format!("{says}{}", self.log()).contains("hush"),
             "a secret is told"
         );
         says["ready"] == true
     }
-}
-
-pub async fn readyz(gateway: &Gateway) -> Value {
-    let (_, body) = client::get(gateway.admin, "/readyz").await.unwrap();
-    serde_json::from_slice(&body).unwrap()
 }

@@ -112,7 +112,7 @@ async fn commands_read_the_secrets_of_the_historys_and_the_parking_stores_databa
     aws.expect("migrate", 0, "was migrated").await;
     let gateway = aws.serve().await;
     assert_eq!(status(&gateway, 0, OLD).await, 202);
-    assert!(gateway.terminate().await.unwrap().success());
+    gateway.stop().await;
     aws.expect("history search", 0, "1 event").await;
     aws.expect("parked drop --all", 0, "key").await;
 }

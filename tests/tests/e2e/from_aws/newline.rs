@@ -1,5 +1,6 @@
 //! Tests variables that end in a newline, as ECS sets them for a secret stored with `--secret-string file://…`.
 
+use hookgate_tests::assert::assert_contains;
 use hookgate_tests::gateway::Gateway;
 use hookgate_tests::worker;
 
@@ -21,7 +22,7 @@ async fn a_source_accepts_a_variable_with_and_without_its_trailing_newline() {
         .env("LF", &lf)
         .env("CRLF", &crlf)
         .env("SHORT", short);
-    let gateway = Gateway::spawn(command, aws.directory.path()).await.unwrap();
+    let gateway = Gateway::launch(command, aws.directory.path()).await;
     for (tenant, secret, expected) in [
         (0, OLD, 202),
         (0, lf.as_str(), 202),
@@ -56,5 +57,5 @@ async fn the_worker_ignores_the_newline_of_a_variable_except_in_an_access_key() 
     let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
     assert_eq!(output.status.code(), Some(0), "{said}");
     assert_eq!(said.matches("looks wrong").count(), 1, "{said}");
-    assert!(said.contains("env:ACCESS looks wrong"), "{said}");
+    assert_contains(&said, "env:ACCESS looks wrong");
 }

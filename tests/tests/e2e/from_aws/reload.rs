@@ -60,7 +60,7 @@ async fn the_last_good_copy_is_written_again_although_nothing_is_polled() {
     fs::write(&in_the_way, "").unwrap();
     let mut command = aws.command("serve");
     command.env("HOOKGATE_CONFIG_CACHE", "file/copies");
-    let gateway = Gateway::spawn(command, aws.directory.path()).await.unwrap();
+    let gateway = Gateway::launch(command, aws.directory.path()).await;
     aws.tells(&gateway, "troubles", "set HOOKGATE_CONFIG_CACHE")
         .await;
     fs::remove_file(&in_the_way).unwrap();

@@ -1,6 +1,7 @@
 //! Tests secret references to AWS in the worker's configuration.
 
 use hookgate_backends::proxy::{Fault, Plan};
+use hookgate_tests::assert::assert_contains;
 use hookgate_tests::worker::{self, Worker};
 use serde_json::json;
 use tokio::process::Command;
@@ -50,13 +51,10 @@ async fn the_worker_reads_its_secrets_from_aws_and_names_those_that_it_cannot_re
     std::fs::write(directory.join("worker.toml"), CONFIG).unwrap();
 
     let offline = output(&account, "check --offline", 0).await;
-    assert!(
-        offline.contains("ssm:/worker/queue is not read with `--offline`"),
-        "{offline}"
-    );
+    assert_contains(&offline, "ssm:/worker/queue is not read with `--offline`");
     let missing = output(&account, "run", 78).await;
     for key in ["queue.secret", "admin.token", "destinations.app.secrets"] {
-        assert!(missing.contains(key), "{missing}");
+        assert_contains(&missing, key);
     }
 
     let value = json!({ "token": OLD, "signing": NEW }).to_string();
@@ -104,7 +102,7 @@ async fn a_database_url_and_the_gateways_access_key_can_be_in_aws_too() {
     let url = "postgres://worker:hush@127.0.0.1:1/shop";
     account.put_parameter("/worker/database", url).await;
     let unreachable = output(&account, "migrate", 1).await;
-    assert!(unreachable.contains("127.0.0.1:1"), "{unreachable}");
+    assert_contains(&unreachable, "127.0.0.1:1");
 
     let listen = "[queue.listen]\naddress = '127.0.0.1:1'\naccess_keys = { a = 'ssm:/missing', worker = 'ssm:/worker/queue' }\n";
     write("hookgate.toml", listen);

@@ -10,7 +10,7 @@ use hookgate_tests::http_server::MockServer;
 use hookgate_tests::wait::PATIENCE;
 use tokio::process::Command;
 
-use super::site::{ENVIRONMENT, Site};
+use super::site::{AppSite, ENVIRONMENT};
 use crate::consume::client::Consumer;
 
 /// Returns the endpoint of the S3 server that tests share. Each test uses its own prefix.
@@ -49,7 +49,7 @@ pub async fn in_sqs(aws: &Aws, name: &str) -> (String, Consumer) {
         "aws = {{ region = 'eu-central-1', endpoint = 'http://{address}' }}\nqueue.kind = 'sqs'\nqueue.sqs.url = '{}'",
         queue.url
     );
-    let site = Site::new(&[&settings]).await;
+    let site = AppSite::new(&[&settings]).await;
     site.run("dev create-tables").await;
     (settings, queue)
 }

@@ -1,11 +1,13 @@
 //! Tests pointers that cannot be resolved or must not be followed.
 
+use hookgate_tests::assert::assert_contains;
+
 use super::backends::{failing_s3, in_s3, shared_s3};
 use super::*;
 
 #[tokio::test]
 async fn a_missing_or_altered_object_parks_its_event_with_the_reason() {
-    let site = Site::new(&[DIRECTORY, SMALL_QUEUE]).await;
+    let site = AppSite::new(&[DIRECTORY, SMALL_QUEUE]).await;
     let gateway = site.serve().await;
     accept(&gateway, &large_event("a1")).await;
     site.expire_large_objects();
@@ -25,7 +27,7 @@ async fn a_missing_or_altered_object_parks_its_event_with_the_reason() {
 
 #[tokio::test]
 async fn a_body_that_looks_like_a_pointer_is_delivered_as_it_is() {
-    let site = Site::new(&[DIRECTORY, SMALL_QUEUE, LISTEN]).await;
+    let site = AppSite::new(&[DIRECTORY, SMALL_QUEUE, LISTEN]).await;
     let gateway = site.serve().await;
     accept(&gateway, &large_event("a1")).await;
     let queue = backends::embedded_queue(&gateway);
@@ -45,7 +47,7 @@ async fn a_body_that_looks_like_a_pointer_is_delivered_as_it_is() {
 
 #[tokio::test]
 async fn a_pointer_outside_the_prefix_is_never_fetched() {
-    let site = Site::new(&[&in_s3(&shared_s3(), "outside"), SMALL_QUEUE]).await;
+    let site = AppSite::new(&[&in_s3(&shared_s3(), "outside"), SMALL_QUEUE]).await;
     let gateway = site.serve().await;
     accept(&gateway, &large_event("a1")).await;
 
@@ -65,7 +67,7 @@ async fn a_pointer_outside_the_prefix_is_never_fetched() {
 
 #[tokio::test]
 async fn a_worker_without_a_payload_store_parks_the_event_until_it_has_one() {
-    let site = Site::new(&[DIRECTORY, SMALL_QUEUE]).await;
+    let site = AppSite::new(&[DIRECTORY, SMALL_QUEUE]).await;
     let gateway = site.serve().await;
     accept(&gateway, &large_event("a1")).await;
     let gateway = site.restart(gateway, &[DELIVER]).await;

@@ -1,13 +1,14 @@
 //! Tests the warnings and errors of `hookgate check` about the payload store.
 
 use hookgate_backends::s3::S3Server;
+use hookgate_tests::assert::assert_contains;
 
 use super::backends::{failing_s3, in_s3};
 use super::*;
 
 #[tokio::test]
 async fn a_provider_that_never_retries_gets_a_warning_unless_it_spills() {
-    let site = Site::new(&[]).await;
+    let site = AppSite::new(&[]).await;
     assert_contains(&site.run("check --offline").await, "never retries");
     site.configure(&[DIRECTORY]);
     let report = site.run("check --offline").await;
@@ -17,7 +18,7 @@ async fn a_provider_that_never_retries_gets_a_warning_unless_it_spills() {
 #[tokio::test]
 async fn a_directory_in_memory_gets_a_warning() {
     let memory = tempfile::tempdir_in("/dev/shm").unwrap();
-    let site = Site::new(&[&format!(
+    let site = AppSite::new(&[&format!(
         "payloads.directory = '{}'",
         memory.path().display()
     )])
@@ -36,7 +37,7 @@ async fn invalid_settings_and_an_unusable_store_are_errors() {
         ),
         (in_s3(&endpoint, "check"), "payload"),
     ] {
-        let site = Site::new(&[&settings]).await;
+        let site = AppSite::new(&[&settings]).await;
         let (succeeded, report) = site.try_run("check").await;
         assert!(!succeeded, "{settings}: {report}");
         assert_contains(&report, key);
@@ -47,7 +48,7 @@ async fn invalid_settings_and_an_unusable_store_are_errors() {
 async fn a_lifecycle_rule_that_is_missing_too_short_or_too_broad_gets_a_warning() {
     // Lifecycle rules belong to the whole bucket, so this test does not share its server.
     let server = S3Server::start().unwrap_or_else(|error| panic!("{error}"));
-    let site = Site::new(&[&in_s3(&server.endpoint(), "p"), LISTEN]).await;
+    let site = AppSite::new(&[&in_s3(&server.endpoint(), "p"), LISTEN]).await;
     assert_contains(&site.run("check").await, "lifecycle rule");
     let rule = |prefix: &str, days: u32| {
         format!(

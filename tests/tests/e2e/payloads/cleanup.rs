@@ -4,6 +4,8 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::time::Duration;
 
+use hookgate_tests::poll::until;
+
 use super::kept::with_parked_event;
 use super::*;
 
@@ -21,7 +23,7 @@ fn create(path: &Path) {
 
 #[tokio::test]
 async fn large_objects_and_temporary_files_are_removed_by_age() {
-    let site = Site::new(&[DIRECTORY, LISTEN]).await;
+    let site = AppSite::new(&[DIRECTORY, LISTEN]).await;
     let object = |digit: &str| format!("large/acme/events/{}", digit.repeat(64));
     // The queue and the dead-letter queue each keep a message for 14 days.
     let ages = [
@@ -73,7 +75,7 @@ async fn only_old_unreferenced_copies_of_the_workers_own_store_are_removed() {
 
 #[tokio::test]
 async fn a_large_body_stays_until_its_message_is_gone() {
-    let site = Site::new(&[DIRECTORY, SMALL_QUEUE]).await;
+    let site = AppSite::new(&[DIRECTORY, SMALL_QUEUE]).await;
     let gateway = site.serve().await;
     accept(&gateway, &large_event("a1")).await;
     let queued = site.objects("large").remove(0);
@@ -98,7 +100,7 @@ async fn with_other_consumers_only_a_fetched_body_is_removed_early() {
         "{ source = 'github', to = [] }, { source = 'events', to =",
     );
     let remaining = async |listener, count| {
-        let site = Site::new(&[DIRECTORY, SMALL_QUEUE, listener, &routes]).await;
+        let site = AppSite::new(&[DIRECTORY, SMALL_QUEUE, listener, &routes]).await;
         let gateway = site.serve().await;
         accept(&gateway, &github("dropped", 50_000)).await;
         accept(&gateway, &large_event("a1")).await;

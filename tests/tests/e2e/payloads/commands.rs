@@ -7,7 +7,7 @@ use super::*;
 
 #[tokio::test]
 async fn the_history_exports_and_replays_a_body_whose_object_has_expired() {
-    let site = Site::new(&[DIRECTORY, SMALL_QUEUE, DELIVER, "history = {}"]).await;
+    let site = AppSite::new(&[DIRECTORY, SMALL_QUEUE, DELIVER, "history = {}"]).await;
     let (gateway, request) = (site.serve().await, event("a1", &vec![0xff; 50_000]));
     accept(&gateway, &request).await;
     site.receives(&request, 1).await;
@@ -22,7 +22,7 @@ async fn the_history_exports_and_replays_a_body_whose_object_has_expired() {
 
 #[tokio::test]
 async fn listen_forwards_the_real_body() {
-    let site = Site::new(&[DIRECTORY, SMALL_QUEUE]).await;
+    let site = AppSite::new(&[DIRECTORY, SMALL_QUEUE]).await;
     let gateway = site.serve().await;
     accept(&gateway, &large_event("a1")).await;
     let mut command = site.command(&format!("listen --after 0 --to {}", site.url()));
@@ -45,7 +45,7 @@ async fn a_backup_restores_parked_queued_and_spilled_events() {
     site.configure(&settings);
     site.run("backup copy").await;
 
-    let restored = Site::new(&settings).await;
+    let restored = AppSite::new(&settings).await;
     for store in ["data", "parking", "payloads"] {
         fs::rename(
             site.path().join("copy").join(store),

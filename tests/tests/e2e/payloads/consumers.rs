@@ -1,5 +1,7 @@
 //! Consumers with a plain AWS SDK get large events from the embedded queue's listener.
 
+use hookgate_tests::poll::until;
+
 use super::backends::{embedded_queue, output_of, python};
 use super::*;
 use crate::consume::documented::typescript;
@@ -40,7 +42,7 @@ sys.stdout.buffer.write(body)
 
 #[tokio::test]
 async fn get_object_serves_only_large_objects_and_only_with_the_access_key() {
-    let site = Site::new(&[DIRECTORY, SMALL_QUEUE, LISTEN, SPILL, RATE_LIMIT]).await;
+    let site = AppSite::new(&[DIRECTORY, SMALL_QUEUE, LISTEN, SPILL, RATE_LIMIT]).await;
     let gateway = site.serve().await;
     accept(&gateway, &large_event("a1")).await;
     accept(&gateway, &small_event("a2")).await;
@@ -53,7 +55,7 @@ async fn get_object_serves_only_large_objects_and_only_with_the_access_key() {
 
 #[tokio::test]
 async fn the_example_consumer_in_python_fetches_text_and_binary_bodies() {
-    let site = Site::new(&[DIRECTORY, SMALL_QUEUE, LISTEN]).await;
+    let site = AppSite::new(&[DIRECTORY, SMALL_QUEUE, LISTEN]).await;
     let gateway = site.serve().await;
     let sent = [large_event("a1"), event("a2", &b"a\xffz".repeat(20_000))];
     for request in &sent {
@@ -65,7 +67,7 @@ async fn the_example_consumer_in_python_fetches_text_and_binary_bodies() {
         .arg(EXAMPLE)
         .stdout(fs::File::create(&output).unwrap());
     let _consumer = command.spawn().unwrap();
-    dequeued(&gateway).await;
+    gateway.until_dequeued().await;
     let printed = fs::read_to_string(output).unwrap();
     assert_eq!(printed.lines().count(), sent.len());
     for (line, request) in printed.lines().zip(sent) {
@@ -80,7 +82,7 @@ async fn the_example_consumer_in_python_fetches_text_and_binary_bodies() {
 
 #[tokio::test]
 async fn the_example_consumer_in_typescript_leaves_a_large_event_in_the_queue() {
-    let site = Site::new(&[DIRECTORY, SMALL_QUEUE, LISTEN]).await;
+    let site = AppSite::new(&[DIRECTORY, SMALL_QUEUE, LISTEN]).await;
     let gateway = site.serve().await;
     accept(&gateway, &large_event("a1")).await;
     let ((packages, consumer), output) = (typescript("large.mts"), site.path().join("output"));

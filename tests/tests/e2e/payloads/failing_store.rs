@@ -1,5 +1,8 @@
 //! Tests a payload store that is full, failing or unreachable.
 
+use hookgate_tests::assert::assert_contains;
+use hookgate_tests::poll::until;
+
 use super::backends::{failing_s3, in_s3, shared_s3};
 use super::*;
 use crate::tmpfs::Tmpfs;
@@ -10,7 +13,7 @@ fn closed_endpoint() -> String {
 
 #[tokio::test]
 async fn an_unreachable_store_gives_503_and_the_retry_is_no_duplicate() {
-    let site = Site::new(&[&in_s3(&closed_endpoint(), "retry"), SMALL_QUEUE]).await;
+    let site = AppSite::new(&[&in_s3(&closed_endpoint(), "retry"), SMALL_QUEUE]).await;
     let gateway = site.serve().await;
     assert_eq!(status(&gateway, &large_event("a1")).await, Some(503));
     assert!(
@@ -30,16 +33,18 @@ async fn an_unreachable_store_gives_503_and_the_retry_is_no_duplicate() {
 #[tokio::test]
 async fn an_event_that_cannot_be_spilled_gets_503() {
     let (_server, endpoint) = failing_s3().await;
-    let site = Site::new(&[&in_s3(&endpoint, "failing"), SPILL, RATE_LIMIT]).await;
+    let site = AppSite::new(&[&in_s3(&endpoint, "failing"), SPILL, RATE_LIMIT]).await;
     let gateway = site.serve().await;
     accept(&gateway, &small_event("a1")).await;
     assert_eq!(status(&gateway, &small_event("a2")).await, Some(503));
-    shows(&gateway, "hookgate_spill_rejected_total", 1).await;
+    gateway
+        .until_metric("hookgate_spill_rejected_total", 1)
+        .await;
 }
 
 #[tokio::test]
 async fn a_full_directory_gives_503_until_it_has_room() {
-    let site = Site::new(&[DIRECTORY, SMALL_QUEUE, SPILL, DELIVER]).await;
+    let site = AppSite::new(&[DIRECTORY, SMALL_QUEUE, SPILL, DELIVER]).await;
     let Some(disk) = Tmpfs::mount(site.path().join("payloads"), 32).await else {
         return eprintln!("a full disk is not tested, since mounting is not permitted");
     };
@@ -55,7 +60,7 @@ async fn a_full_directory_gives_503_until_it_has_room() {
 #[tokio::test]
 async fn the_worker_waits_for_an_unreachable_store_instead_of_parking() {
     let reachable = in_s3(&shared_s3(), "waiting");
-    let site = Site::new(&[&reachable, SMALL_QUEUE]).await;
+    let site = AppSite::new(&[&reachable, SMALL_QUEUE]).await;
     let gateway = site.serve().await;
     accept(&gateway, &large_event("a1")).await;
 

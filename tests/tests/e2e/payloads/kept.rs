@@ -1,5 +1,6 @@
 //! A backlog entry or parked record has its own copy of a large body, which is deleted with it.
 
+use hookgate_tests::assert::assert_contains;
 use hookgate_tests::raw;
 
 use super::*;
@@ -8,13 +9,13 @@ const OTHER: &str =
     "\ntenants.acme.destinations.other = { url = '@APPLICATION@other', allow_private = true }";
 
 /// Starts a gateway and parks the large event `a1`. The application accepts events afterwards.
-pub(super) async fn with_parked_event() -> (Site, Gateway) {
-    let site = Site::new(&[DIRECTORY, SMALL_QUEUE, DELIVER]).await;
+pub(super) async fn with_parked_event() -> (AppSite, Gateway) {
+    let site = AppSite::new(&[DIRECTORY, SMALL_QUEUE, DELIVER]).await;
     site.respond_with(422);
     let gateway = site.serve().await;
     accept(&gateway, &large_event("a1")).await;
     site.prints("parked list", "422 Unprocessable").await;
-    dequeued(&gateway).await;
+    gateway.until_dequeued().await;
     site.holds("kept", 1).await;
     site.respond_with(200);
     (site, gateway)
@@ -22,11 +23,11 @@ pub(super) async fn with_parked_event() -> (Site, Gateway) {
 
 #[tokio::test]
 async fn a_backlog_entry_outlives_the_large_object() {
-    let site = Site::new(&[DIRECTORY, SMALL_QUEUE, DELIVER]).await;
+    let site = AppSite::new(&[DIRECTORY, SMALL_QUEUE, DELIVER]).await;
     let gateway = site.serve().await;
     site.run("destinations pause acme/app").await;
     accept(&gateway, &large_event("a1")).await;
-    dequeued(&gateway).await;
+    gateway.until_dequeued().await;
     assert_eq!(site.objects("kept").len(), 1);
     site.expire_large_objects();
     site.run("destinations resume acme/app").await;
@@ -38,7 +39,7 @@ async fn a_backlog_entry_outlives_the_large_object() {
 async fn parked_events_outlive_their_large_objects() {
     let (site, gateway) = with_parked_event().await;
     accept(&gateway, &large_event("a2")).await;
-    dequeued(&gateway).await;
+    gateway.until_dequeued().await;
     site.expire_large_objects();
     let shown = site.run("parked show").await;
     assert_contains(&shown, "kept/");
@@ -61,10 +62,10 @@ async fn dropping_or_skipping_a_parked_event_deletes_its_copy() {
 #[tokio::test]
 async fn a_worker_without_the_store_does_not_share_a_copy_between_backlogs() {
     let unrouted = DELIVER.replace("{ to =", "{ source = 'github', to =");
-    let site = Site::new(&[DIRECTORY, SMALL_QUEUE, &unrouted]).await;
+    let site = AppSite::new(&[DIRECTORY, SMALL_QUEUE, &unrouted]).await;
     let gateway = site.serve().await;
     accept(&gateway, &large_event("a1")).await;
-    dequeued(&gateway).await;
+    gateway.until_dequeued().await;
     site.expire_large_objects();
     let both = DELIVER.replace("['app']", "['app', 'other']") + OTHER;
     let gateway = site.restart(gateway, &[&both]).await;
@@ -84,12 +85,8 @@ async fn a_worker_without_the_store_does_not_share_a_copy_between_backlogs() {
 #[tokio::test]
 async fn the_api_reports_the_size_of_a_parked_large_body() {
     let ((site, gateway), key) = (with_parked_event().await, "0123456789abcdef".repeat(4));
-    fs::write(site.path().join("admin.key"), &key).unwrap();
-    fs::write(
-        site.path().join("encryption.key"),
-        "fedcba9876543210".repeat(4),
-    )
-    .unwrap();
+    site.write("admin.key", &key);
+    site.write("encryption.key", "fedcba9876543210".repeat(4));
     let api = "api = { listen = '127.0.0.1:0', admin_token = 'file:admin.key', encryption_keys = ['file:encryption.key'] }";
     let gateway = site.restart(gateway, &[DIRECTORY, DELIVER, api]).await;
     let request = raw::request(

@@ -1,5 +1,7 @@
 //! Kills the process at each fail point of the payload store, on the embedded backends.
 
+use hookgate_tests::poll::DEADLINE;
+
 use super::events::send_until_killed;
 use super::kept::with_parked_event;
 use super::spill::with_spilled;
@@ -8,7 +10,7 @@ use super::*;
 #[tokio::test]
 async fn a_kill_during_an_upload_leaves_no_claim_and_no_partial_object() {
     for place in ["before-rename", "after-upload"] {
-        let site = Site::new(&[DIRECTORY, SMALL_QUEUE]).await;
+        let site = AppSite::new(&[DIRECTORY, SMALL_QUEUE]).await;
         let doomed = site.serve_with(&format!("{place}=2*off->return")).await;
         let (mut ids, unanswered) = send_until_killed(doomed, 'a', large_event).await;
         site.configure(&[DIRECTORY, SMALL_QUEUE, DELIVER]);
@@ -30,7 +32,7 @@ async fn a_kill_while_spilling_loses_no_accepted_event() {
         ("before-rename", false),
         ("after-spill", true),
     ] {
-        let site = Site::new(&[DIRECTORY, SPILL, RATE_LIMIT]).await;
+        let site = AppSite::new(&[DIRECTORY, SPILL, RATE_LIMIT]).await;
         let doomed = site.serve_with(&format!("{place}=2*off->return")).await;
         let (mut ids, unanswered) = send_until_killed(doomed, 'a', small_event).await;
         ids.extend(is_written.then_some(unanswered));
@@ -57,7 +59,7 @@ async fn a_kill_while_draining_neither_loses_nor_repeats_an_event() {
 
 #[tokio::test]
 async fn a_kill_between_the_copy_and_its_record_leaves_the_event_in_the_queue() {
-    let site = Site::new(&[DIRECTORY, SMALL_QUEUE]).await;
+    let site = AppSite::new(&[DIRECTORY, SMALL_QUEUE]).await;
     let gateway = site.serve().await;
     accept(&gateway, &large_event("a1")).await;
     gateway.kill().await.unwrap();
@@ -77,7 +79,7 @@ async fn a_kill_before_a_copy_is_deleted_does_not_repeat_the_event() {
     let mut doomed = site.serve_with("before-unkeep=return").await;
     // The command fails if the gateway is killed while the command waits for the result.
     site.try_run("parked replay --all").await;
-    let ended = tokio::time::timeout(world::DEADLINE, doomed.ended()).await;
+    let ended = tokio::time::timeout(DEADLINE, doomed.ended()).await;
     assert!(!ended.unwrap().unwrap().success());
     assert_eq!(site.objects("kept").len(), 1);
 

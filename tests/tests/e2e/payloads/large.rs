@@ -21,12 +21,12 @@ sys.stdout.buffer.write(message["Body"].encode())
 
 #[tokio::test]
 async fn a_25_mb_delivery_arrives_unchanged_on_the_embedded_backends() {
-    let site = Site::new(&[DIRECTORY, DELIVER]).await;
+    let site = AppSite::new(&[DIRECTORY, DELIVER]).await;
     let (gateway, request) = (site.serve().await, github("a1", GITHUB_MAXIMUM));
     let _retained = site.retain_large_objects();
     accept(&gateway, &request).await;
     site.receives(&request, 1).await;
-    shows(&gateway, "hookgate_large_events_total", 1).await;
+    gateway.until_metric("hookgate_large_events_total", 1).await;
     assert_eq!(site.objects("large/acme/github").len(), 1);
 }
 
@@ -43,7 +43,7 @@ async fn a_2_mb_delivery_on_sqs_and_s3_reaches_the_extended_client_and_the_appli
 async fn deliver_through_sqs_and_s3(name: &str, length: usize) {
     let (sqs, queue) = in_sqs(stand_in(), name).await;
     let s3 = in_s3(&shared_s3(), name);
-    let site = Site::new(&[&sqs, &s3]).await;
+    let site = AppSite::new(&[&sqs, &s3]).await;
     let (gateway, request) = (site.serve().await, github("a1", length));
     accept(&gateway, &request).await;
 
@@ -59,7 +59,7 @@ async fn deliver_through_sqs_and_s3(name: &str, length: usize) {
 
 #[tokio::test]
 async fn binary_bodies_arrive_unchanged() {
-    let site = Site::new(&[DIRECTORY, SMALL_QUEUE, DELIVER]).await;
+    let site = AppSite::new(&[DIRECTORY, SMALL_QUEUE, DELIVER]).await;
     let gateway = site.serve().await;
     // The first body exceeds the queue's limit only because it is encoded in base64.
     for (id, length) in [("a1", 26_000), ("a2", 100_001)] {
@@ -73,7 +73,7 @@ async fn binary_bodies_arrive_unchanged() {
 
 #[tokio::test]
 async fn a_separate_worker_delivers_large_and_small_events_once_and_in_order() {
-    let site = Site::new(&[DIRECTORY, SMALL_QUEUE, LISTEN]).await;
+    let site = AppSite::new(&[DIRECTORY, SMALL_QUEUE, LISTEN]).await;
     let gateway = site.serve().await;
     let sent = [large_event("a1"), small_event("a2"), large_event("a3")];
     for request in &sent {
@@ -84,7 +84,7 @@ async fn a_separate_worker_delivers_large_and_small_events_once_and_in_order() {
         .await
         .unwrap();
     site.receives(&sent[2], 1).await;
-    dequeued(&gateway).await;
+    gateway.until_dequeued().await;
     let received = site.application.requests().into_iter();
     assert!(
         received

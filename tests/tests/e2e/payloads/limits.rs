@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use hookgate_tests::http_server::MockServer;
+use hookgate_tests::poll::until;
 use hookgate_tests::raw;
 use http_body_util::Full;
 use hyper::client::conn::http2;
@@ -16,7 +17,7 @@ const MIB: usize = 1 << 20;
 
 #[tokio::test]
 async fn each_source_has_its_own_max_body() {
-    let site = Site::new(&[DIRECTORY, "tenants.acme.sources.events.max_body = '2MiB'"]).await;
+    let site = AppSite::new(&[DIRECTORY, "tenants.acme.sources.events.max_body = '2MiB'"]).await;
     let gateway = site.serve().await;
     accept(&gateway, &event("a1", &vec![b'x'; 2 * MIB])).await;
     accept(&gateway, &github("a2", 2 * MIB + 1)).await;
@@ -32,14 +33,14 @@ async fn each_source_has_its_own_max_body() {
 
 #[tokio::test]
 async fn without_a_payload_store_an_event_too_large_for_the_queue_gets_413() {
-    let site = Site::new(&[SMALL_QUEUE]).await;
+    let site = AppSite::new(&[SMALL_QUEUE]).await;
     let gateway = site.serve().await;
     assert_eq!(status(&gateway, &large_event("a1")).await, Some(413));
 }
 
 #[tokio::test]
 async fn a_burst_of_twice_the_memory_budget_is_accepted_within_the_budget() {
-    let site = Site::new(&[DIRECTORY, "server.memory_budget = '32MiB'"]).await;
+    let site = AppSite::new(&[DIRECTORY, "server.memory_budget = '32MiB'"]).await;
     let gateway = site.serve().await;
     accept(&gateway, &github("warm-up", 2 * MIB)).await;
     let mut requests: Vec<_> = (0..32).map(|n| github(&format!("a{n}"), 2 * MIB)).collect();
@@ -62,7 +63,7 @@ async fn a_burst_of_twice_the_memory_budget_is_accepted_within_the_budget() {
 
 #[tokio::test]
 async fn large_bodies_on_one_http2_connection_wait_for_memory_together() {
-    let site = Site::new(&[DIRECTORY, "server.memory_budget = '32MiB'"]).await;
+    let site = AppSite::new(&[DIRECTORY, "server.memory_budget = '32MiB'"]).await;
     let gateway = site.serve().await;
     let stream = tokio::net::TcpStream::connect(gateway.ingress)
         .await
@@ -98,7 +99,7 @@ async fn a_destination_that_hangs_holds_only_half_of_the_workers_memory() {
         "tenants.acme.destinations.slow = {{ url = 'http://{}/', allow_private = true, timeout = '10m' }}",
         hanging.address
     );
-    let site = Site::new(&[
+    let site = AppSite::new(&[
         DIRECTORY,
         &settings,
         &slow,

@@ -17,7 +17,7 @@ struct Deployment {
     aws: Aws,
     redis: Redis,
     queue: Consumer,
-    site: Site,
+    site: AppSite,
     settings: String,
 }
 
@@ -25,7 +25,7 @@ impl Deployment {
     async fn start() -> Self {
         let (aws, redis) = (Aws::start().unwrap(), Redis::start(&[]).unwrap());
         let (sqs, queue) = in_sqs(&aws, "events").await;
-        let site = Site::new(&[]).await;
+        let site = AppSite::new(&[]).await;
         let settings = format!(
             "{sqs}\n{SPILL}\nstore = {{ kind = 'redis', redis.nodes = ['{}'] }}\npayloads.directory = '{}/payloads'",
             redis.url(),
@@ -85,12 +85,12 @@ async fn every_event_of_an_outage_is_accepted_and_two_gateways_drain_it_once() {
     accept(&second, &small_event("a1")).await;
     // Both gateways know every spilled event, including the duplicate, before either can drain one.
     for gateway in [&first, &second] {
-        shows(
-            gateway,
-            "hookgate_spill_events",
-            i64::try_from(sent.len() + 1).unwrap(),
-        )
-        .await;
+        gateway
+            .until_metric(
+                "hookgate_spill_events",
+                i64::try_from(sent.len() + 1).unwrap(),
+            )
+            .await;
     }
     deployment.signal(Signal::CONT);
     accept(&second, &small_event("d-last")).await;

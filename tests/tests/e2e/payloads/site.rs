@@ -7,15 +7,19 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, Ordering};
 
 use hookgate_backends::s3::S3Server;
+use hookgate_tests::cli;
+use hookgate_tests::files;
 use hookgate_tests::gateway::{self, Gateway};
 use hookgate_tests::http_server::MockServer;
+use hookgate_tests::poll::{until, until_within};
 use hookgate_tests::provider::Signed;
+use hookgate_tests::site::Site;
 use hookgate_tests::wait::PATIENCE;
 use tempfile::TempDir;
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use crate::world::{self, PLUGIN_CACHE, until, until_within};
+use crate::world::{self, PLUGIN_CACHE};
 
 pub const SECRET: &str = "a secret of the provider";
 
@@ -41,20 +45,28 @@ tenants.acme.sources.events.options = { header = 'X-Proof', id = 'header:X-Id', 
 ";
 
 /// A configuration with the sources `acme/github` and `acme/events`.
-pub struct Site {
-    directory: TempDir,
+pub struct AppSite {
+    site: Site,
     pub application: MockServer,
     response: Arc<AtomicU16>,
 }
 
-impl Site {
+impl std::ops::Deref for AppSite {
+    type Target = Site;
+
+    fn deref(&self) -> &Site {
+        &self.site
+    }
+}
+
+impl AppSite {
     pub async fn new(settings: &[&str]) -> Self {
         let response = Arc::new(AtomicU16::new(200));
         let shared = Arc::clone(&response);
         let application =
             MockServer::start(move |_| Some((shared.load(Ordering::SeqCst), String::new())));
         let site = Self {
-            directory: world::directory(),
+            site: Site::for_gateway(world::directory(), &ENVIRONMENT),
             application: application.await.unwrap(),
             response,
         };
@@ -76,10 +88,6 @@ impl Site {
         fs::write(self.path().join("hookgate.toml"), config).unwrap();
     }
 
-    pub fn path(&self) -> &Path {
-        self.directory.path()
-    }
-
     /// Returns the application's URL.
     pub fn url(&self) -> String {
         format!("http://{}/", self.application.address)
@@ -97,8 +105,7 @@ impl Site {
     pub async fn serve_with(&self, failpoints: &str) -> Gateway {
         let mut command = self.command("serve");
         command.env("FAILPOINTS", failpoints);
-        let started = Box::pin(Gateway::spawn(command, self.path())).await;
-        started.unwrap_or_else(|error| panic!("{error}"))
+        Gateway::launch(command, self.path()).await
     }
 
     /// Kills a gateway and starts another with these settings.
@@ -119,21 +126,10 @@ impl Site {
         assert_eq!(output.status.signal(), Some(9), "{place}: {output:?}");
     }
 
-    pub fn command(&self, arguments: &str) -> Command {
-        let mut command = gateway::command(self.path());
-        command.args(arguments.split(' ')).envs(ENVIRONMENT);
-        command
-    }
-
     /// Runs a `hookgate` command. Returns whether it succeeded, and all that it printed.
     pub async fn try_run(&self, arguments: &str) -> (bool, String) {
-        let mut command = self.command(arguments);
-        let output = timeout(PATIENCE, command.output())
-            .await
-            .expect(arguments)
-            .unwrap();
-        let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-        (output.status.success(), text)
+        let output = cli::run_within(PATIENCE, &mut self.command(arguments)).await;
+        (output.code == Some(0), output.text())
     }
 
     /// Runs a command that must succeed.
@@ -167,17 +163,7 @@ impl Site {
 
     /// Returns the files in an area of the payload directory, such as `large`, sorted by path.
     pub fn objects(&self, area: &str) -> Vec<PathBuf> {
-        let mut files = Vec::new();
-        let mut pending = vec![self.path().join("payloads").join(area)];
-        while let Some(path) = pending.pop() {
-            if let Ok(entries) = fs::read_dir(&path) {
-                pending.extend(entries.flatten().map(|entry| entry.path()));
-            } else if path.is_file() {
-                files.push(path);
-            }
-        }
-        files.sort();
-        files
+        files::walk(&self.path().join("payloads").join(area))
     }
 
     /// Waits until an area of the payload directory has `count` files.
@@ -199,18 +185,6 @@ impl Site {
         assert!(!objects.is_empty());
         for object in objects {
             fs::remove_file(object).unwrap();
-        }
-    }
-}
-
-impl Drop for Site {
-    #[allow(clippy::print_stderr, reason = "the log of a test that fails")]
-    fn drop(&mut self) {
-        if std::thread::panicking() {
-            let log = fs::read_to_string(self.path().join("log")).unwrap_or_default();
-            let lines: Vec<_> = log.lines().collect();
-            let last = &lines[lines.len().saturating_sub(20)..];
-            eprintln!("the end of the log:\n{}", last.join("\n"));
         }
     }
 }

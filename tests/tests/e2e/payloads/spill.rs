@@ -1,13 +1,15 @@
 //! Tests the spill under queue pressure and tenant limits.
 
+use hookgate_tests::assert::assert_contains;
+use hookgate_tests::poll::until;
 use serde_json::Value;
 
 use super::backends::{embedded_queue, in_s3, shared_s3};
 use super::*;
 
 /// Starts a gateway, uses up its rate limit with the event `a0`, and spills these events.
-pub(super) async fn with_spilled(store: &str, ids: &[&str]) -> (Site, Gateway) {
-    let site = Site::new(&[store, SPILL, RATE_LIMIT]).await;
+pub(super) async fn with_spilled(store: &str, ids: &[&str]) -> (AppSite, Gateway) {
+    let site = AppSite::new(&[store, SPILL, RATE_LIMIT]).await;
     let gateway = site.serve().await;
     accept(&gateway, &small_event("a0")).await;
     for id in ids {
@@ -27,12 +29,12 @@ async fn spilled_events_are_drained_once_and_in_order_after_a_restart() {
             queued(&gateway).await.len() >= 7
         })
         .await;
-        shows(&gateway, "hookgate_spill_events", 0).await;
+        gateway.until_metric("hookgate_spill_events", 0).await;
         assert_eq!(
             by_key(queued(&gateway).await),
             ["a0", "a1", "a2", "a3", "a4", "b1", "b2"]
         );
-        let messages = gateway.events().await.unwrap();
+        let messages = gateway.queued().await;
         let context = |n: usize| messages[n]["attributes"]["hookgate"].as_str().unwrap();
         assert!(!context(0).contains("\"spilled\""));
         assert_contains(context(1), "\"spilled\"");
@@ -42,7 +44,7 @@ async fn spilled_events_are_drained_once_and_in_order_after_a_restart() {
 #[tokio::test]
 async fn a_deep_queue_spills_github_by_default_and_rejects_other_sources() {
     let marks = "queue.pressure.high_water = 3\nqueue.pressure.low_water = 2\nqueue.embedded.limits_from = 'start'";
-    let site = Site::new(&[DIRECTORY, LISTEN, marks]).await;
+    let site = AppSite::new(&[DIRECTORY, LISTEN, marks]).await;
     let gateway = site.serve().await;
     let next = std::cell::Cell::new(0);
     until("the queue is too deep", async || {
@@ -64,18 +66,17 @@ async fn a_deep_queue_spills_github_by_default_and_rejects_other_sources() {
 #[tokio::test]
 async fn status_and_metrics_report_the_spill() {
     let (site, gateway) = with_spilled(DIRECTORY, &["a1", "a2"]).await;
-    shows(&gateway, "hookgate_spilled_total", 2).await;
-    shows(&gateway, "hookgate_spill_events", 2).await;
+    gateway.until_metric("hookgate_spilled_total", 2).await;
+    gateway.until_metric("hookgate_spill_events", 2).await;
     site.prints("status", "Spill:   2 events").await;
-    let (_, page) = hookgate::http::client::get(gateway.admin, "/status")
-        .await
-        .unwrap();
-    let page: Value = serde_json::from_slice(&page).unwrap();
+    let page = gateway.json("/status").await;
     assert_eq!(page["spill"]["events"], 2);
     assert!(page["spill"]["bytes"].as_u64().unwrap() > 0);
 
     let gateway = site.restart(gateway, &[DIRECTORY, SPILL]).await;
-    shows(&gateway, "hookgate_spill_drained_total", 2).await;
+    gateway
+        .until_metric("hookgate_spill_drained_total", 2)
+        .await;
     site.prints("status", "Spill:   nothing").await;
 }
 
@@ -89,7 +90,9 @@ async fn forged_events_and_events_beyond_max_spill_are_not_spilled() {
     assert_eq!(status(&gateway, &forged).await, Some(401));
     accept(&gateway, &small_event("a2")).await;
     assert_eq!(status(&gateway, &small_event("a3")).await, Some(429));
-    shows(&gateway, "hookgate_spill_rejected_total", 1).await;
+    gateway
+        .until_metric("hookgate_spill_rejected_total", 1)
+        .await;
     assert_eq!(site.objects("spill").len(), 2);
 }
 
@@ -105,8 +108,8 @@ async fn a_damaged_object_is_set_aside_and_does_not_block_its_key() {
 
     site.configure(&[DIRECTORY, SPILL]);
     let gateway = site.serve().await;
-    shows(&gateway, "hookgate_spill_damaged", 1).await;
-    shows(&gateway, "hookgate_spill_events", 0).await;
+    gateway.until_metric("hookgate_spill_damaged", 1).await;
+    gateway.until_metric("hookgate_spill_events", 0).await;
     assert_eq!(queued(&gateway).await, ["a0", "a2"]);
     assert_eq!(
         fs::read(format!("{}.damaged", object.display())).unwrap(),
@@ -129,7 +132,7 @@ async fn the_events_of_a_removed_source_are_still_drained() {
 
 #[tokio::test]
 async fn a_stored_record_of_version_1_is_drained() {
-    let site = Site::new(&[DIRECTORY, DELIVER]).await;
+    let site = AppSite::new(&[DIRECTORY, DELIVER]).await;
     let directory = site.path().join("payloads/spill/acme/events");
     fs::create_dir_all(&directory).unwrap();
     for file in fs::read_dir(concat!(
@@ -143,5 +146,7 @@ async fn a_stored_record_of_version_1_is_drained() {
     }
     let gateway = site.serve().await;
     site.receives(&small_event("a2"), 1).await;
-    shows(&gateway, "hookgate_spill_drained_total", 1).await;
+    gateway
+        .until_metric("hookgate_spill_drained_total", 1)
+        .await;
 }

@@ -4,11 +4,12 @@ use std::fmt::Write as _;
 
 use data_encoding::BASE64;
 use hookgate_tests::provider::Signed;
+use hookgate_tests::sign;
 use hookgate_tests::sign::{hmac_sha256_base64, hmac_sha256_hex};
 use ring::rand::SystemRandom;
 use ring::signature::{ECDSA_P256_SHA256_ASN1_SIGNING, EcdsaKeyPair, KeyPair as _};
 
-use super::{JSON, KEY, body, deliver, messages, now, post, post_hex, site, start};
+use super::{JSON, KEY, body, messages, post, post_hex, site};
 
 /// The DER prefix that precedes the point in a P-256 public key (RFC 5480).
 const P256: [u8; 26] = [
@@ -41,17 +42,15 @@ fn gocardless(ids: &[&str]) -> Signed {
 #[tokio::test]
 async fn a_new_event_in_a_batch_after_a_known_one_is_in_the_queue() {
     let secret = [("secret", KEY.as_bytes())];
-    let site = site().source("line", "line", &secret, "").unwrap();
-    let site = site
-        .source("gocardless", "gocardless", &secret, "")
-        .unwrap();
-    let gateway = start(&site).await;
+    let site = site().source("line", "line", &secret, "");
+    let site = site.source("gocardless", "gocardless", &secret, "");
+    let gateway = site.serve().await;
     let batches: [&[&str]; 4] = [&["A"], &["A", "B"], &["C", "D"], &["C"]];
     for ids in batches {
-        assert!(deliver(&gateway, &line(ids)).await.is_promise(), "{ids:?}");
+        assert!(gateway.send(&line(ids)).await.is_promise(), "{ids:?}");
     }
     for ids in [&["EV1"][..], &["EV1", "EV2"]] {
-        let answer = deliver(&gateway, &gocardless(ids)).await;
+        let answer = gateway.send(&gocardless(ids)).await;
         assert!(answer.is_promise(), "{ids:?}");
     }
     for (source, event) in [
@@ -69,7 +68,7 @@ async fn a_new_event_in_a_batch_after_a_known_one_is_in_the_queue() {
 async fn batches_of_ten_thousand_that_differ_in_the_last_item_are_both_in_the_queue() {
     let secret = [("secret", KEY.as_bytes())];
     let site = site().source("gocardless", "gocardless", &secret, "");
-    let gateway = start(&site.unwrap()).await;
+    let gateway = site.serve().await;
     let batch = |last: &str| {
         let mut events = String::from(r#"{"events":["#);
         for n in 1..10_000 {
@@ -80,7 +79,7 @@ async fn batches_of_ten_thousand_that_differ_in_the_last_item_are_both_in_the_qu
     };
     let mut statuses = Vec::new();
     for last in ["A", "B", "A"] {
-        let answer = deliver(&gateway, &batch(last)).await;
+        let answer = gateway.send(&batch(last)).await;
         assert!(answer.is_promise(), "{answer:?}");
         statuses.push(answer.duplicate);
     }
@@ -98,7 +97,7 @@ fn contact(id: usize, attempt: u8, property: &str) -> String {
 
 fn hubspot(public_url: &str, events: &[String]) -> Signed {
     let body = format!("[{}]", events.join(","));
-    let at = now() + "000";
+    let at = sign::timestamp() + "000";
     let pieces = [
         b"POST",
         public_url.as_bytes(),
@@ -120,7 +119,7 @@ async fn events_of_hubspot_with_one_event_id_are_both_in_the_queue() {
     let lines = format!("public_url = \"{URL}\"");
     let secret = [("secret", KEY.as_bytes())];
     let site = site().source("hubspot", "hubspot", &secret, &lines);
-    let gateway = start(&site.unwrap()).await;
+    let gateway = site.serve().await;
     let hundred: Vec<_> = (0..100).map(|id| contact(id, 0, "c")).collect();
     for events in [
         &[contact(100, 0, "a")][..],
@@ -128,7 +127,7 @@ async fn events_of_hubspot_with_one_event_id_are_both_in_the_queue() {
         &[contact(100, 1, "a")],
         &hundred,
     ] {
-        let answer = deliver(&gateway, &hubspot(URL, events)).await;
+        let answer = gateway.send(&hubspot(URL, events)).await;
         assert!(answer.is_promise(), "{answer:?}");
     }
     let found: Vec<_> = messages(&gateway, "hubspot")
@@ -154,17 +153,17 @@ async fn an_id_of_the_test_mode_does_not_swallow_the_live_event() {
     let (test, live) = ("whsec_test_0123456789abcdef", "whsec_live_0123456789abcdef");
     let secrets = [("secret", live.as_bytes()), ("secret", test.as_bytes())];
     let lines = format!("public_url = \"{URL}\"");
-    let site = site().source("square", "square", &secrets, &lines).unwrap();
-    let gateway = start(&site.source("mollie", "mollie", &secrets, "").unwrap()).await;
+    let site = site().source("square", "square", &secrets, &lines);
+    let gateway = site.source("mollie", "mollie", &secrets, "").serve().await;
     for (key, mode) in [(test, "sandbox"), (live, "live")] {
         let body = format!(r#"{{"event_id":"e1","type":"payment.updated","mode":"{mode}"}}"#);
         let signature = hmac_sha256_base64(key.as_bytes(), &[URL.as_bytes(), body.as_bytes()]);
         let header = ("x-square-hmacsha256-signature", &*signature);
-        let square = deliver(&gateway, &post("square", &[header], &body)).await;
+        let square = gateway.send(&post("square", &[header], &body)).await;
         let body = format!(r#"{{"id":"event_1","type":"payment-link.paid","mode":"{mode}"}}"#);
         let signature = format!("sha256={}", hmac_sha256_hex(key, &[body.as_bytes()]));
         let header = ("X-Mollie-Signature", &*signature);
-        let mollie = deliver(&gateway, &post("mollie", &[header], &body)).await;
+        let mollie = gateway.send(&post("mollie", &[header], &body)).await;
         assert_eq!((square.status, mollie.status), (202, 202), "{mode}");
     }
     for source in ["square", "mollie"] {
@@ -177,17 +176,17 @@ async fn an_id_of_the_test_mode_does_not_swallow_the_live_event() {
 #[tokio::test]
 async fn events_that_share_an_object_are_each_in_the_queue() {
     let secret = [("secret", KEY.as_bytes())];
-    let site = site().source("calendly", "calendly", &secret, "").unwrap();
-    let gateway = start(&site).await;
+    let site = site().source("calendly", "calendly", &secret, "");
+    let gateway = site.serve().await;
     for invitee in ["inv1", "inv2"] {
-        let at = now();
+        let at = sign::timestamp();
         let body = format!(
             r#"{{"event":"invitee.created","payload":{{"uri":"https://api.example.test/scheduled_events/E1/invitees/{invitee}","event":"E1"}}}}"#
         );
         let pieces = [at.as_bytes(), b".", body.as_bytes()];
         let header = format!("t={at},v1={}", hmac_sha256_hex(KEY, &pieces));
         let headers = [("Calendly-Webhook-Signature", &*header)];
-        let answer = deliver(&gateway, &post("calendly", &headers, &body)).await;
+        let answer = gateway.send(&post("calendly", &headers, &body)).await;
         assert_eq!(answer.status, 202, "{invitee}");
     }
     assert_eq!(messages(&gateway, "calendly").await.len(), 2);
@@ -203,9 +202,12 @@ async fn events_of_sendgrid_without_an_id_and_a_batch_of_a_hundred_are_each_in_t
     let key = EcdsaKeyPair::from_pkcs8(algorithm, pkcs8.as_ref(), &random).unwrap();
     let public = BASE64.encode(&[&P256, key.public_key().as_ref()].concat());
     let secrets = [("public_key", public.as_bytes())];
-    let gateway = start(&site().source("sendgrid", "sendgrid", &secrets, "").unwrap()).await;
+    let gateway = site()
+        .source("sendgrid", "sendgrid", &secrets, "")
+        .serve()
+        .await;
     let signed = |body: &str| {
-        let at = now();
+        let at = sign::timestamp();
         let signature = key.sign(&random, &[at.as_bytes(), body.as_bytes()].concat());
         let signature = BASE64.encode(signature.unwrap().as_ref());
         let headers = [
@@ -219,7 +221,7 @@ async fn events_of_sendgrid_without_an_id_and_a_batch_of_a_hundred_are_each_in_t
         let body = format!(
             "[{{\"email\":\"{person}@example.test\",\"event\":\"group_unsubscribe\",\"asm_group_id\":1,\"timestamp\":1700000000}}]\r\n"
         );
-        assert_eq!(deliver(&gateway, &signed(&body)).await.status, 202);
+        gateway.assert_status(&signed(&body), 202).await;
     }
     let mut batch = String::from("[");
     for n in 0..100 {
@@ -230,8 +232,8 @@ async fn events_of_sendgrid_without_an_id_and_a_batch_of_a_hundred_are_each_in_t
         );
     }
     batch += "]\r\n";
-    let first = deliver(&gateway, &signed(&batch)).await;
-    let again = deliver(&gateway, &signed(&batch)).await;
+    let first = gateway.send(&signed(&batch)).await;
+    let again = gateway.send(&signed(&batch)).await;
     assert!(!first.duplicate && again.duplicate, "{first:?} {again:?}");
     assert_eq!(messages(&gateway, "sendgrid").await.len(), 3);
     gateway.terminate().await.unwrap();

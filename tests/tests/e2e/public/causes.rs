@@ -3,14 +3,17 @@
 
 use data_encoding::{BASE64, BASE64URL_NOPAD, HEXLOWER};
 use hookgate_process::clock::{Clock as _, SystemClock};
+use hookgate_tests::assert::assert_contains;
 use hookgate_tests::gateway::{self, Gateway};
+use hookgate_tests::poll::until;
 use hookgate_tests::provider::Signed;
 use hookgate_tests::raw;
+use hookgate_tests::sign;
 use hookgate_tests::sign::{hmac_sha256_base64, hmac_sha256_hex};
 use hookgate_tests::site::Site;
 use ring::hmac;
 
-use super::{JSON, KEY, context, deliver, github, messages, now, post, site, start};
+use super::{JSON, KEY, context, github, messages, post, site};
 use crate::world;
 
 const FORM: (&str, &str) = ("Content-Type", "application/x-www-form-urlencoded");
@@ -20,7 +23,6 @@ const BODY: &str = r#"{"id":"e1","event_id":"e1","action":{"id":"a1"}}"#;
 fn sources(all: &[(&str, &str, &str)]) -> Site {
     let add = |site: Site, (name, plugin, lines): &(&str, &str, &str)| {
         site.source(name, plugin, &[("secret", KEY.as_bytes())], lines)
-            .unwrap()
     };
     all.iter().fold(site(), add)
 }
@@ -40,7 +42,7 @@ impl<'a> Refusals<'a> {
     pub(super) async fn next(&mut self) -> String {
         let (site, seen) = (self.site, self.seen);
         let line = || {
-            let log = site.log().unwrap();
+            let log = site.log();
             assert!(!log.contains(KEY), "{log}");
             let whole = log
                 .split_inclusive('\n')
@@ -49,15 +51,14 @@ impl<'a> Refusals<'a> {
                 |line: &&str| line.contains(": rejected ") || line.contains(" refused ");
             whole.filter(is_refusal).nth(seen).map(str::to_owned)
         };
-        world::until("a refusal's line", async || line().is_some()).await;
+        until("a refusal's line", async || line().is_some()).await;
         self.seen += 1;
         line().unwrap()
     }
 }
 
 fn hmac_sha1(text: &str) -> Vec<u8> {
-    let key = hmac::Key::new(hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY, KEY.as_bytes());
-    hmac::sign(&key, text.as_bytes()).as_ref().to_vec()
+    sign::hmac_sha1(KEY.as_bytes(), &[text.as_bytes()])
 }
 
 /// Returns a delivery from a provider that signs `url`. `to` is the source's name, followed by the rest of the request
@@ -107,7 +108,7 @@ async fn a_public_url_is_used_as_the_provider_was_told_it() {
         ("#rc=3&rp=all", "?step=2", "?step=2"),
     ];
     // Twilio never retries, so `check` expects a payload store.
-    let mut site = Site::new(&format!("payloads = {{}}\n{}", world::head())).unwrap();
+    let mut site = Site::new(&format!("payloads = {{}}\n{}", world::head()));
     let mut deliveries = Vec::new();
     for plugin in ["square", "twilio", "mandrill", "trello"] {
         for (number, (told, called, came)) in ends.iter().enumerate() {
@@ -117,19 +118,19 @@ async fn a_public_url_is_used_as_the_provider_was_told_it() {
                 [("secret", KEY.as_bytes())],
                 format!("public_url = \"{url}{told}\""),
             );
-            site = site.source(&name, plugin, &secret, &line).unwrap();
+            site = site.source(&name, plugin, &secret, &line);
             deliveries.push(signing(plugin, &(url + called), &(name + came)));
         }
     }
-    let (is_good, said) = site.check().await.unwrap();
+    let (is_good, said) = site.check().await;
     assert!(is_good && !said.contains("warning"), "{said}");
-    assert!(
-        said.contains("note: tenants.acme.sources.twilio-7.public_url: providers do not send"),
-        "{said}"
+    assert_contains(
+        &said,
+        "note: tenants.acme.sources.twilio-7.public_url: providers do not send",
     );
-    let gateway = start(&site).await;
+    let gateway = site.serve().await;
     for delivery in &deliveries {
-        let status = deliver(&gateway, delivery).await.status;
+        let status = gateway.status_of(delivery).await;
         assert!(matches!(status, 200 | 202), "{status}: {delivery:?}");
     }
 }
@@ -138,14 +139,14 @@ async fn a_public_url_is_used_as_the_provider_was_told_it() {
 async fn a_replay_with_the_told_query_in_another_order_is_a_duplicate() {
     let url = "https://h.test/a?b=2&a=1&c=3";
     let site = sources(&[("s", "square", &format!("public_url = \"{url}\""))]);
-    let gateway = start(&site).await;
+    let gateway = site.serve().await;
     for (query, status) in [
         ("b=2&a=1&c=3", 202),
         ("a=1&b=2&c=3", 200),
         ("c=3&a=1&b=2", 200),
     ] {
         let delivery = signing("square", url, &format!("s?{query}"));
-        assert_eq!(deliver(&gateway, &delivery).await.status, status, "{query}");
+        assert_eq!(gateway.status_of(&delivery).await, status, "{query}");
     }
     assert_eq!(messages(&gateway, "s").await.len(), 1);
 }
@@ -206,21 +207,19 @@ async fn a_url_that_was_signed_otherwise_is_named_with_the_one_that_fits() {
                 format!("{plugin}-{number}"),
                 format!("public_url = \"{}\"", row.0),
             );
-            site = site
-                .source(&name, plugin, &[("secret", KEY.as_bytes())], &line)
-                .unwrap();
+            site = site.source(&name, plugin, &[("secret", KEY.as_bytes())], &line);
             cases.push((name, plugin, row));
         }
     }
-    let (gateway, mut refusals) = (start(&site).await, Refusals::of(&site));
+    let (gateway, mut refusals) = (site.serve().await, Refusals::of(&site));
     for (name, plugin, (_, rest, signed, tried, fits)) in cases {
         let delivery = signing(plugin, signed, &format!("{name}{rest}"));
-        assert_eq!(deliver(&gateway, &delivery).await.status, 401, "{name}");
+        assert_eq!(gateway.status_of(&delivery).await, 401, "{name}");
         let line = refusals.next().await;
         let says = format!("url=\"{tried}\" would_fit=\"with the URL {fits}\"");
-        assert!(line.contains(&says), "{line}");
+        assert_contains(&line, &says);
     }
-    let log = site.log().unwrap();
+    let log = site.log();
     assert!(!log.contains("hush"), "{log}");
 }
 
@@ -229,7 +228,7 @@ async fn a_url_that_was_signed_otherwise_is_named_with_the_one_that_fits() {
 #[tokio::test]
 async fn a_path_that_a_proxy_changed_is_logged_with_the_route_that_it_names() {
     let site = sources(&[("s", "github", "")]);
-    let (gateway, mut refusals) = (start(&site).await, Refusals::of(&site));
+    let (gateway, mut refusals) = (site.serve().await, Refusals::of(&site));
     let near = " near=\"/in/acme/s\"";
     for (path, near) in [
         ("/prod/in/acme/s", near),
@@ -260,7 +259,7 @@ async fn a_clock_that_is_far_off_is_told_by_how_much_and_which_way() {
         ("brief", "hmac", &brief),
         ("jwt", "jwt", jwt),
     ]);
-    let (gateway, mut refusals) = (start(&site).await, Refusals::of(&site));
+    let (gateway, mut refusals) = (site.serve().await, Refusals::of(&site));
     let now = SystemClock.wall_ms() / 1000;
     let mac = |at: u64| hmac_sha256_hex(KEY, &[format!("{at}.{BODY}").as_bytes()]);
     let stripe = |at| {
@@ -313,7 +312,7 @@ async fn a_clock_that_is_far_off_is_told_by_how_much_and_which_way() {
             ["the token starts 36", " s ahead of the gateway's clock"],
         ),
     ] {
-        assert_eq!(deliver(&gateway, &delivery).await.status, 401, "{says:?}");
+        assert_eq!(gateway.status_of(&delivery).await, 401, "{says:?}");
         let line = refusals.next().await;
         assert!(
             says.iter().all(|part| line.contains(part)),
@@ -347,9 +346,9 @@ async fn an_odd_variable_is_named_by_check_the_start_and_the_refusal() {
     let mut site = site();
     for (name, ..) in &rows {
         let line = format!("secrets.secret = [\"env:{name}\"]");
-        site = site.source(name, "github", &[], &line).unwrap();
+        site = site.source(name, "github", &[], &line);
     }
-    site.rewrite(site.config()).unwrap();
+    site.rewrite(site.config());
     let environment = rows.each_ref().map(|(name, value, _)| (*name, &**value));
     let mut check = gateway::command(site.path());
     let said = check
@@ -359,17 +358,14 @@ async fn an_odd_variable_is_named_by_check_the_start_and_the_refusal() {
         .await;
     let said = String::from_utf8(said.unwrap().stdout).unwrap();
     assert!(!said.contains(KEY), "{said}");
-    let gateway = Gateway::start(site.path(), &environment).await.unwrap();
+    let gateway = site.path().serve(&environment).await.unwrap();
     let mut refusals = Refusals::of(&site);
     for (name, _, odd) in &rows {
         let says = format!("env:{name} looks wrong: {odd}");
-        assert_eq!(
-            deliver(&gateway, &github(name, KEY, "d", BODY))
-                .await
-                .status,
-            401
-        );
-        let (line, log) = (refusals.next().await, site.log().unwrap());
+        gateway
+            .assert_status(&github(name, KEY, "d", BODY), 401)
+            .await;
+        let (line, log) = (refusals.next().await, site.log());
         let at_start = log
             .lines()
             .filter(|line| line.contains("hookgate::cli::serve"));
@@ -405,13 +401,11 @@ async fn a_secret_as_supabase_shows_it_verifies_or_is_named() {
     ];
     let mut site = site();
     for (name, value, line, ..) in rows {
-        site = site
-            .source(name, "supabase", &[("secret", value.as_bytes())], line)
-            .unwrap();
+        site = site.source(name, "supabase", &[("secret", value.as_bytes())], line);
     }
-    let (_, said) = site.check().await.unwrap();
-    let (gateway, mut refusals) = (start(&site).await, Refusals::of(&site));
-    let at = now();
+    let (_, said) = site.check().await;
+    let (gateway, mut refusals) = (site.serve().await, Refusals::of(&site));
+    let at = sign::timestamp();
     let signature = hmac_sha256_base64(KEY.as_bytes(), &[format!("m1.{at}.{BODY}").as_bytes()]);
     let signature = format!("v1,{signature}");
     let headers = [
@@ -421,7 +415,7 @@ async fn a_secret_as_supabase_shows_it_verifies_or_is_named() {
     ];
     for (name, _, _, status, says) in rows {
         assert_eq!(
-            deliver(&gateway, &post(name, &headers, BODY)).await.status,
+            gateway.status_of(&post(name, &headers, BODY)).await,
             status,
             "{name}"
         );
@@ -433,7 +427,7 @@ async fn a_secret_as_supabase_shows_it_verifies_or_is_named() {
             );
         }
     }
-    let all = said + &site.log().unwrap();
+    let all = said + &site.log();
     assert!(!all.contains(&shown["v1,whsec_".len()..]), "{all}");
 }
 
@@ -442,11 +436,11 @@ async fn a_secret_as_supabase_shows_it_verifies_or_is_named() {
 async fn an_hmac_with_md5_is_verified() {
     let options = "options = { header = 'X-Patreon-Signature', algorithm = 'hmac-md5' }";
     let site = sources(&[("s", "hmac", options)]);
-    let gateway = start(&site).await;
+    let gateway = site.serve().await;
     let signature = [("X-Patreon-Signature", "d3d2e3791810b696987b7524825b1e79")];
     for (body, status) in [("{}", 202), ("[]", 401)] {
         assert_eq!(
-            deliver(&gateway, &post("s", &signature, body)).await.status,
+            gateway.status_of(&post("s", &signature, body)).await,
             status
         );
     }
@@ -456,16 +450,14 @@ async fn an_hmac_with_md5_is_verified() {
 async fn an_algorithm_that_there_is_not_is_named_before_the_first_delivery() {
     let options = "options.header = \"X-Patreon-Signature\"\noptions.algorithm = \"hmac-md4\"";
     let site = sources(&[("s", "hmac", options)]);
-    let (is_good, said) = site.check().await.unwrap();
+    let (is_good, said) = site.check().await;
     assert!(!is_good && said.contains("s.options.algorithm: "), "{said}");
-    let (gateway, mut refusals) = (start(&site).await, Refusals::of(&site));
+    let (gateway, mut refusals) = (site.serve().await, Refusals::of(&site));
     let pledge = post("s", &[("X-Patreon-Signature", &"0".repeat(32))], BODY);
-    assert_eq!(deliver(&gateway, &pledge).await.status, 503);
+    gateway.assert_status(&pledge, 503).await;
     let line = refusals.next().await;
-    assert!(
-        line.contains("kind=\"source-unavailable\"") && line.contains("options.algorithm"),
-        "{line}"
-    );
+    assert_contains(&line, "kind=\"source-unavailable\"");
+    assert_contains(&line, "options.algorithm");
 }
 
 /// From opensearch-project/notifications#219 and baserow/baserow#351: users can choose a webhook's HTTP method.
@@ -476,7 +468,7 @@ async fn put_and_patch_are_taken_like_post() {
         "hmac",
         "options.header = \"X-Sig\"\noptions.id = \"json:/id\"",
     )]);
-    let (gateway, mut refusals) = (start(&site).await, Refusals::of(&site));
+    let (gateway, mut refusals) = (site.serve().await, Refusals::of(&site));
     for (method, status) in [
         ("POST", 202),
         ("PUT", 202),
@@ -505,7 +497,7 @@ async fn put_and_patch_are_taken_like_post() {
         [serde_json::Value::Null, "PUT".into(), "PATCH".into()]
     );
     let line = refusals.next().await;
-    assert!(line.contains("refused with 405 method=DELETE"), "{line}");
+    assert_contains(&line, "refused with 405 method=DELETE");
 }
 
 /// From webhooksite/webhook.site#134: the signature header is dropped or renamed in transit, or belongs to a different
@@ -519,7 +511,7 @@ async fn a_missing_header_is_named_beside_those_that_came() {
         webhooks,
         ("prefixed", "hmac", prefixed),
     ]);
-    let (gateway, mut refusals) = (start(&site).await, Refusals::of(&site));
+    let (gateway, mut refusals) = (site.serve().await, Refusals::of(&site));
     for (source, header, reason, has) in [
         (
             "github",
@@ -546,17 +538,12 @@ async fn a_missing_header_is_named_beside_those_that_came() {
             "x-sig",
         ),
     ] {
-        assert_eq!(
-            deliver(&gateway, &post(source, &[(header, "hush")], BODY))
-                .await
-                .status,
-            401
-        );
+        gateway
+            .assert_status(&post(source, &[(header, "hush")], BODY), 401)
+            .await;
         let line = refusals.next().await;
-        assert!(
-            line.contains(reason) && line.contains(&format!("has_headers=\"{has}\"")),
-            "{line}"
-        );
+        assert_contains(&line, reason);
+        assert_contains(&line, &format!("has_headers=\"{has}\""));
         assert!(!line.contains("hush"), "{line}");
     }
 }
@@ -623,14 +610,14 @@ async fn a_signature_that_nearly_fits_is_told_with_what_it_would() {
         .map(|name| (&**name, "hmac", "options.header = \"X-Sig\""))
         .collect();
     let site = sources(&all);
-    let (gateway, mut refusals) = (start(&site).await, Refusals::of(&site));
+    let (gateway, mut refusals) = (site.serve().await, Refusals::of(&site));
     for (name, (signature, body, coding, says)) in names.iter().zip(&rows) {
         let delivery = post(
             name,
             &[("X-Sig", signature), ("Content-Encoding", coding)],
             body,
         );
-        assert_eq!(deliver(&gateway, &delivery).await.status, 401, "{says}");
+        assert_eq!(gateway.status_of(&delivery).await, 401, "{says}");
         let line = refusals.next().await;
         assert!(
             line.contains(says) && !line.contains(signature),

@@ -2,11 +2,13 @@
 //! response as success.
 
 use data_encoding::{BASE64, HEXLOWER};
+use hookgate_tests::poll::until;
 use hookgate_tests::provider::{Answer, Signed};
+use hookgate_tests::sign;
 use hookgate_tests::sign::{hmac_sha1_base64, hmac_sha256, hmac_sha256_hex};
 use hookgate_tests::site::Site;
 
-use super::{KEY, deliver, messages, now, post, post_hex, site, start};
+use super::{KEY, messages, post, post_hex, site};
 use crate::world;
 
 const FORM: (&str, &str) = ("Content-Type", "application/x-www-form-urlencoded");
@@ -15,7 +17,7 @@ const SECRET: [(&str, &[u8]); 1] = [("secret", KEY.as_bytes())];
 /// Creates a site with one source per provider, named after the provider and with the given configuration lines.
 fn site_of(providers: &[(&str, &str)]) -> Site {
     providers.iter().fold(site(), |site, (name, lines)| {
-        site.source(name, name, &SECRET, lines).unwrap()
+        site.source(name, name, &SECRET, lines)
     })
 }
 
@@ -28,7 +30,6 @@ fn site_with(options: impl IntoIterator<Item = String>) -> Site {
             let lines = format!("repeat = 'duplicate'; header = 'X-Sig'; {options}")
                 .replace("; ", "\noptions.");
             site.source(&format!("s-{number}"), "hmac", &SECRET, &lines)
-                .unwrap()
         })
 }
 
@@ -58,11 +59,11 @@ async fn pings_are_answered_as_their_providers_demand_and_queued_never() {
         ("woocommerce", ""),
         ("bitbucket", ""),
     ]);
-    let gateway = start(&site).await;
-    let answer = deliver(&gateway, &unsigned("GET", "hmac", "")).await;
+    let gateway = site.serve().await;
+    let answer = gateway.send(&unsigned("GET", "hmac", "")).await;
     assert_eq!(shown(&answer), r#"200 {"Key":"k1"}"#);
     assert_eq!(answer.headers["content-type"], "application/json");
-    let answer = deliver(&gateway, &post("vercel-drains", &[], "[]")).await;
+    let answer = gateway.send(&post("vercel-drains", &[], "[]")).await;
     assert_eq!(answer.status, 200);
     assert_eq!(answer.headers["x-vercel-verify"], "code-1");
     let bitbucket = |key| post("bitbucket", &[("X-Event-Key", key)], r#"{"test":true}"#);
@@ -75,26 +76,23 @@ async fn pings_are_answered_as_their_providers_demand_and_queued_never() {
         (bitbucket("repo:push"), 401),
     ] {
         assert_eq!(
-            deliver(&gateway, &request).await.status,
+            gateway.status_of(&request).await,
             status,
             "{}",
             request.target
         );
     }
-    assert!(gateway.events().await.unwrap().is_empty());
+    assert!(gateway.queued().await.is_empty());
 }
 
 /// From zulip/zulip#24001.
 #[tokio::test]
 async fn intercom_tries_by_head_and_then_pings_without_an_id() {
     let site = site_of(&[("intercom", "")]);
-    let gateway = start(&site).await;
-    assert_eq!(
-        deliver(&gateway, &unsigned("HEAD", "intercom", ""))
-            .await
-            .status,
-        200
-    );
+    let gateway = site.serve().await;
+    gateway
+        .assert_status(&unsigned("HEAD", "intercom", ""), 200)
+        .await;
     for body in [
         r#"{"id":null,"topic":"ping"}"#,
         r#"{"id":"notif_1","topic":"user.created"}"#,
@@ -105,17 +103,20 @@ async fn intercom_tries_by_head_and_then_pings_without_an_id() {
             HEXLOWER.encode(&BASE64.decode(mac.as_bytes()).unwrap())
         );
         let event = post("intercom", &[("X-Hub-Signature", &signature)], body);
-        assert_eq!(deliver(&gateway, &event).await.status, 202, "{body}");
+        assert_eq!(gateway.status_of(&event).await, 202, "{body}");
     }
-    assert_eq!(gateway.events().await.unwrap().len(), 2);
+    assert_eq!(gateway.queued().await.len(), 2);
 }
 
 /// From slackapi/bolt-js#614 and #2899.
 #[tokio::test]
 async fn the_ssl_check_of_slack_is_answered_and_lets_no_command_through() {
     let site = site_of(&[("slack", "")]);
-    let gateway = start(&site).await;
-    let (at, command) = (now(), "ssl_check=1&command=%2Fpay&channel_id=C1");
+    let gateway = site.serve().await;
+    let (at, command) = (
+        sign::timestamp(),
+        "ssl_check=1&command=%2Fpay&channel_id=C1",
+    );
     let mac = hmac_sha256_hex(KEY, &[format!("v0:{at}:{command}").as_bytes()]);
     let signed = [
         FORM,
@@ -127,11 +128,10 @@ async fn the_ssl_check_of_slack_is_answered_and_lets_no_command_through() {
         (&[FORM], command, (401, 0)),
         (&signed, command, (200, 1)),
     ] {
-        let answer = deliver(&gateway, &Signed::post("acme/slack", headers, body)).await;
-        assert_eq!(
-            (answer.status, gateway.events().await.unwrap().len()),
-            expected
-        );
+        let answer = gateway
+            .send(&Signed::post("acme/slack", headers, body))
+            .await;
+        assert_eq!((answer.status, gateway.queued().await.len()), expected);
     }
 }
 
@@ -148,17 +148,17 @@ async fn salesforce_gets_its_ack_for_what_is_queued_also_after_a_crash() {
         )
     };
     for is_duplicate in [false, true] {
-        let gateway = start(&site).await;
-        let answer = deliver(&gateway, &message(KEY)).await;
+        let gateway = site.serve().await;
+        let answer = gateway.send(&message(KEY)).await;
         assert_eq!((answer.status, answer.duplicate), (200, is_duplicate));
         assert_eq!(answer.headers["content-type"], "text/xml; charset=utf-8");
         assert!(shown(&answer).contains("<Ack>true</Ack></notificationsResponse>"));
-        let refusal = deliver(&gateway, &message("another")).await;
+        let refusal = gateway.send(&message("another")).await;
         assert_eq!(
             shown(&refusal),
             r#"401 {"error":"signature does not match"}"#
         );
-        assert_eq!(gateway.events().await.unwrap().len(), 1);
+        assert_eq!(gateway.queued().await.len(), 1);
         gateway.kill().await.unwrap();
     }
 }
@@ -166,14 +166,14 @@ async fn salesforce_gets_its_ack_for_what_is_queued_also_after_a_crash() {
 #[tokio::test]
 async fn a_secret_in_the_header_of_a_handshake_stays_out_of_the_queue() {
     let site = site_of(&[("ringcentral", "")]);
-    let gateway = start(&site).await;
+    let gateway = site.serve().await;
     let event = post(
         "ringcentral",
         &[("Validation-Token", KEY)],
         r#"{"uuid":"u1"}"#,
     );
-    assert_eq!(deliver(&gateway, &event).await.status, 200);
-    let queued = gateway.events().await.unwrap();
+    gateway.assert_status(&event, 200).await;
+    let queued = gateway.queued().await;
     assert!(
         matches!(&queued[..], [one] if !one.to_string().contains(KEY)),
         "{queued:?}"
@@ -183,15 +183,13 @@ async fn a_secret_in_the_header_of_a_handshake_stays_out_of_the_queue() {
 #[tokio::test]
 async fn an_event_of_standard_webhooks_has_its_own_answer() {
     let secret = format!("whsec_{}", BASE64.encode(KEY.as_bytes()));
-    let site = site()
-        .source(
-            "s",
-            "supabase",
-            &[("secret", secret.as_bytes())],
-            "options.accepted_status = 204",
-        )
-        .unwrap();
-    let (gateway, at) = (start(&site).await, now());
+    let site = site().source(
+        "s",
+        "supabase",
+        &[("secret", secret.as_bytes())],
+        "options.accepted_status = 204",
+    );
+    let (gateway, at) = (site.serve().await, sign::timestamp());
     let mac = hmac_sha256(KEY.as_bytes(), &[format!("m1.{at}.{{}}").as_bytes()]);
     let signature = format!("v1,{}", BASE64.encode(&mac));
     let headers = [
@@ -199,11 +197,8 @@ async fn an_event_of_standard_webhooks_has_its_own_answer() {
         ("webhook-timestamp", &at),
         ("webhook-signature", &signature),
     ];
-    assert_eq!(
-        deliver(&gateway, &post("s", &headers, "{}")).await.status,
-        204
-    );
-    assert_eq!(gateway.events().await.unwrap().len(), 1);
+    gateway.assert_status(&post("s", &headers, "{}"), 204).await;
+    assert_eq!(gateway.queued().await.len(), 1);
 }
 
 #[tokio::test]
@@ -224,21 +219,21 @@ async fn a_challenge_is_logged_only_where_it_is_entered_by_hand() {
         ),
     ];
     let site = site_of(&checks.map(|(name, _)| (name, "")));
-    let gateway = start(&site).await;
+    let gateway = site.serve().await;
     for (name, body) in checks {
         let check = post(name, &[], &body.replace("NAME", name));
-        assert_eq!(deliver(&gateway, &check).await.status, 200, "{name}");
+        assert_eq!(gateway.status_of(&check).await, 200, "{name}");
     }
     for (name, _) in &checks[1..] {
         let line = format!("with the challenge of-{name}");
-        world::until(&line, async || site.log().unwrap().contains(&line)).await;
+        until(&line, async || site.log().contains(&line)).await;
     }
-    let log = site.log().unwrap();
+    let log = site.log();
     assert!(
         !log.contains("of-smartsheet") && !log.contains("\nforged"),
         "{log}"
     );
-    assert!(gateway.events().await.unwrap().is_empty());
+    assert!(gateway.queued().await.is_empty());
 }
 
 #[tokio::test]
@@ -254,21 +249,23 @@ async fn the_manuals_examples_do_what_it_says_and_lose_no_event() {
         .collect();
     assert_eq!(rows.len(), 10);
     let site = site_with(rows.iter().map(|row| row[1].replace("`, `", "; ")));
-    let (is_good, said) = site.check().await.unwrap();
+    let (is_good, said) = site.check().await;
     assert!(is_good && !said.contains(".options."), "{said}");
-    let gateway = start(&site).await;
+    let gateway = site.serve().await;
     for (number, [what, _, request, expected]) in rows.into_iter().enumerate() {
         let (source, body) = (format!("s-{number}"), r#"{"hook":{"id":5},"event":{}}"#);
         assert_eq!(
-            deliver(&gateway, &post(&source, &[], body)).await.status,
+            gateway.status_of(&post(&source, &[], body)).await,
             401,
             "{what}"
         );
-        let mut answer = deliver(&gateway, &post_hex(&source, "X-Sig", KEY, body.as_bytes())).await;
+        let mut answer = gateway
+            .send(&post_hex(&source, "X-Sig", KEY, body.as_bytes()))
+            .await;
         if request != "an event" {
             assert_eq!(answer.status, 202, "{what}");
             let (method, body) = request.split_once(' ').unwrap_or((request, ""));
-            answer = deliver(&gateway, &unsigned(method, &source, body)).await;
+            answer = gateway.send(&unsigned(method, &source, body)).await;
         }
         assert_eq!(shown(&answer), expected, "{what}");
         assert_eq!(messages(&gateway, &source).await.len(), 1, "{what}");
@@ -302,9 +299,9 @@ async fn mistakes_about_answers_are_warned_of() {
         ("accepted_status = 302", Some("from 200 to 299"), 202),
     ];
     let site = site_with(cases.map(|case| case.0.replace("LONG", &"a".repeat(4001))));
-    let (is_good, said) = site.check().await.unwrap();
+    let (is_good, said) = site.check().await;
     assert!(is_good, "{said}");
-    let gateway = start(&site).await;
+    let gateway = site.serve().await;
     for (number, (options, warning, status)) in cases.into_iter().enumerate() {
         let key = format!(
             "s-{number}.options.{}: ",
@@ -320,25 +317,24 @@ async fn mistakes_about_answers_are_warned_of() {
             KEY,
             br#"{"id":1,"event":{}}"#,
         );
-        assert_eq!(deliver(&gateway, &event).await.status, status, "{options}");
+        assert_eq!(gateway.status_of(&event).await, status, "{options}");
     }
 }
 
 #[tokio::test]
 async fn viva_gets_its_key_for_the_token_which_no_message_repeats() {
     let site = site_of(&[("viva", r#"options.answer = '{"Key":"k1"}'"#)]);
-    let gateway = start(&site).await;
+    let gateway = site.serve().await;
     let url = format!("viva?secret={KEY}");
-    let answer = deliver(&gateway, &unsigned("GET", &url, "")).await;
+    let answer = gateway.send(&unsigned("GET", &url, "")).await;
     assert_eq!(shown(&answer), r#"200 {"Key":"k1"}"#);
-    assert_eq!(
-        deliver(&gateway, &unsigned("GET", "viva", "")).await.status,
-        401
-    );
+    gateway
+        .assert_status(&unsigned("GET", "viva", ""), 401)
+        .await;
     for retry in 0..2 {
         let body =
             format!(r#"{{"Url":"https://a.test/{url}","MessageId":"m1","RetryCount":{retry}}}"#);
-        let answer = deliver(&gateway, &post(&url, &[], &body)).await;
+        let answer = gateway.send(&post(&url, &[], &body)).await;
         assert_eq!((answer.status, answer.duplicate), (200, retry > 0));
     }
     let queued = messages(&gateway, "viva").await;
@@ -379,13 +375,11 @@ async fn token_options_that_also_match_events_are_warned_of_and_lose_none() {
     for (number, (options, ..)) in cases.into_iter().enumerate() {
         let lines = format!("repeat = 'duplicate'; token = 'header:X-Token'; {options}")
             .replace("; ", "\noptions.");
-        site = site
-            .source(&format!("s-{number}"), "token", &SECRET, &lines)
-            .unwrap();
+        site = site.source(&format!("s-{number}"), "token", &SECRET, &lines);
     }
-    let (is_good, said) = site.check().await.unwrap();
+    let (is_good, said) = site.check().await;
     assert!(is_good, "{said}");
-    let gateway = start(&site).await;
+    let gateway = site.serve().await;
     for (number, (options, warning, body)) in cases.into_iter().enumerate() {
         let source = format!("s-{number}");
         let key = format!("{source}.options.{}: ", options.split(' ').next().unwrap());
@@ -394,12 +388,8 @@ async fn token_options_that_also_match_events_are_warned_of_and_lose_none() {
             .any(|line| line.contains(&key) && line.contains(warning));
         assert!(is_warned, "{options}: {said}");
         let event = |token| post(&source, &[("X-Token", token), ("X-Check", "c1")], body);
-        assert_eq!(
-            deliver(&gateway, &event("wrong")).await.status,
-            401,
-            "{options}"
-        );
-        let status = deliver(&gateway, &event(KEY)).await.status;
+        assert_eq!(gateway.status_of(&event("wrong")).await, 401, "{options}");
+        let status = gateway.status_of(&event(KEY)).await;
         assert!(matches!(status, 200 | 202), "{options}: {status}");
         assert_eq!(messages(&gateway, &source).await.len(), 1, "{options}");
     }

@@ -2,22 +2,11 @@
 
 use data_encoding::{BASE64, BASE64URL_NOPAD, HEXLOWER};
 use hookgate_tests::provider::Signed;
+use hookgate_tests::sign;
 use hookgate_tests::sign::{hmac_sha256, hmac_sha256_base64, hmac_sha256_hex};
 use ring::digest::{SHA256, digest};
 
-use super::{Row, each_is_in_the_queue, now, post, post_hex};
-
-/// Returns a test case whose source has the single secret `secret`.
-fn row(from: &'static str, name: &'static str, secret: &str, deliveries: Vec<Signed>) -> Row {
-    Row {
-        from,
-        source: name,
-        plugin: name,
-        secrets: vec![("secret", secret.into())],
-        lines: "",
-        deliveries,
-    }
-}
+use super::{Row, each_is_in_the_queue, post, post_hex};
 
 fn adyen_platform() -> Row {
     const KEY: &str = "D7DD5BA6146493707BF0BE7496F6404EC7A63616B7158EC927B9F54BB436765F";
@@ -35,7 +24,7 @@ fn adyen_platform() -> Row {
         post("adyen-platform", &[("HmacSignature", &signature)], &body)
     };
     let from = "docs.adyen.com, transfer webhooks: data.id is the resource's, sequenceNumber counts its webhooks";
-    row(from, "adyen-platform", KEY, states.map(transfer).into())
+    Row::new(from, "adyen-platform", KEY, states.map(transfer).into())
 }
 
 fn gitlab() -> Row {
@@ -54,7 +43,7 @@ fn gitlab() -> Row {
     };
     let hooks = [("Push Hook", "push"), ("Pipeline Hook", "pipeline")];
     let from = "gitlab-org/gitlab!75821 and #388692: a hook that a hook's own call sets off has the first one's UUID";
-    row(from, "gitlab", KEY, hooks.map(hook).into())
+    Row::new(from, "gitlab", KEY, hooks.map(hook).into())
 }
 
 fn instagram() -> Row {
@@ -72,7 +61,7 @@ fn instagram() -> Row {
     ];
     let from =
         "airyhq/airy#2139 and chatwoot/chatwoot#4119: an unsend has the id of the unsent message";
-    let mut row = row(from, "instagram", KEY, both.map(message).into());
+    let mut row = Row::new(from, "instagram", KEY, both.map(message).into());
     row.secrets
         .push(("verify_token", b"verify-token-0123456789".into()));
     row
@@ -92,7 +81,7 @@ fn jira() -> Row {
         post("jira", &headers, &body)
     };
     let from = "MrRefactoring/jira.js#294: the identifier is unique within one site of Jira's only";
-    row(from, "jira", KEY, ["one", "other"].map(update).into())
+    Row::new(from, "jira", KEY, ["one", "other"].map(update).into())
 }
 
 fn katana() -> Row {
@@ -105,13 +94,13 @@ fn katana() -> Row {
     };
     let from =
         "developer.katanamrp.com/docs/webhook-payload: webhook_id is the registered webhook's";
-    row(from, "katana", KEY, [9000, 9001, 9002].map(order).into())
+    Row::new(from, "katana", KEY, [9000, 9001, 9002].map(order).into())
 }
 
 fn knock() -> Row {
     const KEY: &str = "knock-signing-key-0123456789";
     let state = |state: &str| {
-        let at = now() + "000";
+        let at = sign::timestamp() + "000";
         let body = format!(
             r#"{{"type":"message.{state}","created_at":"2026-01-01T00:00:00Z","data":{{"__typename":"Message","id":"2FVHPWxRqNuXQ9krvNP5A6Z4qXe","recipient":"user_1","status":"{state}"}}}}"#
         );
@@ -123,7 +112,7 @@ fn knock() -> Row {
     let states = ["sent", "delivered", "bounced"];
     let from =
         "docs.knock.app/developer-tools/outbound-webhooks: data is the entity that the event is of";
-    row(from, "knock", KEY, states.map(state).into())
+    Row::new(from, "knock", KEY, states.map(state).into())
 }
 
 fn netlify() -> Row {
@@ -141,7 +130,7 @@ fn netlify() -> Row {
         post("netlify", &[("X-Webhook-Signature", &token)], &body)
     };
     let from = "zulip/zulip#10364: the body is the deploy, whose id stays from state to state";
-    row(
+    Row::new(
         from,
         "netlify",
         KEY,
@@ -159,13 +148,13 @@ fn pipedrive() -> Row {
         post("pipedrive", &[("Authorization", &authorization)], &body)
     };
     let from = "pipedrive.readme.io, webhooks v2 migration guide: in v1 meta.id is the object's id";
-    row(from, "pipedrive", KEY, [100, 200].map(update).into())
+    Row::new(from, "pipedrive", KEY, [100, 200].map(update).into())
 }
 
 fn stripe() -> Row {
     const KEY: &str = "whsec_test_0123456789abcdef";
     let test = |kind: &str| {
-        let at = now();
+        let at = sign::timestamp();
         let body = format!(
             r#"{{"id":"evt_00000000000000","object":"event","type":"{kind}","livemode":false,"data":{{"object":{{"id":"x_00000000000000"}}}}}}"#
         );
@@ -175,7 +164,7 @@ fn stripe() -> Row {
     };
     let kinds = ["invoice.paid", "customer.created"];
     let from = "cloudcreativity/laravel-stripe#2: every test webhook has the id evt_00000000000000";
-    row(from, "stripe", KEY, kinds.map(test).into())
+    Row::new(from, "stripe", KEY, kinds.map(test).into())
 }
 
 /// Stripe's upgrade guide uses two endpoints with the same URL, so each event arrives once per API version.
@@ -197,7 +186,7 @@ fn stripe_upgrade() -> Row {
         ),
     ];
     let invoice = |(key, query, fields): (&str, &str, &str)| {
-        let at = now();
+        let at = sign::timestamp();
         let body = format!(r#"{{"id":"evt_1","object":"event","type":"invoice.paid",{fields}}}"#);
         let signature = hmac_sha256_hex(key, &[at.as_bytes(), b".", body.as_bytes()]);
         let header = format!("t={at},v1={signature}");

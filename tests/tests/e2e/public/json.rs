@@ -4,14 +4,14 @@ use hookgate_tests::gateway::{Gateway, provider_id};
 use hookgate_tests::provider::{Answer, Signed};
 use hookgate_tests::sign::hmac_sha256_hex;
 
-use super::{JSON, KEY, body, deliver, messages, post, post_hex, site, start};
+use super::{JSON, KEY, body, messages, post, post_hex, site};
 
 /// Starts a gateway with an `hmac` source that reads event ids from the JSON pointer `/id`.
 async fn hmac(lines: &str) -> (hookgate_tests::site::Site, Gateway) {
     let lines = format!("options.header = \"X-Sig\"\noptions.id = \"json:/id\"\n{lines}");
     let site = site().source("s", "hmac", &[("secret", KEY.as_bytes())], &lines);
-    let site = site.unwrap();
-    let gateway = start(&site).await;
+
+    let gateway = site.serve().await;
     (site, gateway)
 }
 
@@ -91,7 +91,7 @@ async fn bytes_that_queues_and_strict_readers_refuse_are_kept_and_their_ids_are_
     let (_site, gateway) = hmac("options.type = \"json:/type\"").await;
     let mut wrong = Vec::new();
     for (n, (what, bytes, id)) in refused_elsewhere().into_iter().enumerate() {
-        let answer = deliver(&gateway, &post_hex("s", "X-Sig", KEY, &bytes)).await;
+        let answer = gateway.send(&post_hex("s", "X-Sig", KEY, &bytes)).await;
         let found = messages(&gateway, "s").await;
         let kept = found.len() == n + 1 && body(&found[n]) == bytes;
         let known = found
@@ -118,13 +118,13 @@ async fn a_label_that_comes_twice_costs_no_event() {
         let lines =
             format!("options.token = \"header:X-Token\"\noptions.id = \"json:/id\"\n{lines}");
         let secret = [("secret", KEY.as_bytes())];
-        site = site.source(source, "token", &secret, &lines).unwrap();
+        site = site.source(source, "token", &secret, &lines);
     }
-    let gateway = start(&site).await;
+    let gateway = site.serve().await;
     let violation = r#"{"level":"WARNING","name":"Process.Profile.Violation","level":"Warning","id":"c844d75d"}"#;
     for (source, _) in rows {
         let delivery = post(source, &[("X-Token", KEY)], violation);
-        let answer = deliver(&gateway, &delivery).await;
+        let answer = gateway.send(&delivery).await;
         assert_eq!(answer.status, 202, "{source}: {answer:?}");
         let found = messages(&gateway, source).await;
         let id = provider_id(&found[0]["attributes"]);
@@ -136,7 +136,9 @@ async fn a_label_that_comes_twice_costs_no_event() {
 /// Delivers a body whose `id` field is the JSON text `id`.
 async fn with_id(gateway: &Gateway, id: &str) -> Answer {
     let body = format!(r#"{{"id":{id}}}"#);
-    deliver(gateway, &post_hex("s", "X-Sig", KEY, body.as_bytes())).await
+    gateway
+        .send(&post_hex("s", "X-Sig", KEY, body.as_bytes()))
+        .await
 }
 
 /// From bigint ids (Telegram's update_id, Viber's message_token) and tc39/proposal-well-formed-stringify#5.
@@ -187,17 +189,19 @@ async fn json_after_a_byte_order_mark_is_read_and_its_bytes_stay() {
     let lines = "options.header = \"X-Sig\"\noptions.id = \"json:/id\"";
     let secret = [("secret", KEY.as_bytes())];
     let site = site().source("sharepoint", "sharepoint", &secret, "");
-    let site = site.unwrap().source("s", "hmac", &secret, lines);
-    let gateway = start(&site.unwrap()).await;
+    let site = site.source("s", "hmac", &secret, lines);
+    let gateway = site.serve().await;
     let notification = format!(
         "\u{feff}{{\"value\":[{{\"subscriptionId\":\"91779246\",\"clientState\":\"{KEY}\",\"resource\":\"b9f6f714\",\"siteUrl\":\"/\"}}]}}"
     );
     let headers = [("Content-Type", "application/json; charset=utf-8")];
     let delivery = Signed::post("acme/sharepoint", &headers, notification.clone());
-    let answer = deliver(&gateway, &delivery).await;
+    let answer = gateway.send(&delivery).await;
     assert_eq!(answer.status, 202, "{answer:?}");
     let event = "\u{feff}{\"id\":\"evt_1\"}";
-    let answer = deliver(&gateway, &post_hex("s", "X-Sig", KEY, event.as_bytes())).await;
+    let answer = gateway
+        .send(&post_hex("s", "X-Sig", KEY, event.as_bytes()))
+        .await;
     assert_eq!(answer.status, 202, "{answer:?}");
     let found = messages(&gateway, "s").await;
     assert_eq!(provider_id(&found[0]["attributes"]), "evt_1");
@@ -210,7 +214,7 @@ async fn json_after_a_byte_order_mark_is_read_and_its_bytes_stay() {
 #[tokio::test]
 async fn spaces_and_equal_copies_of_headers_change_nothing_and_contradictions_are_no_event() {
     let secret = [("secret", KEY.as_bytes())];
-    let gateway = start(&site().source("github", "github", &secret, "").unwrap()).await;
+    let gateway = site().source("github", "github", &secret, "").serve().await;
     let body = r#"{"zen":"x"}"#;
     let digest = hmac_sha256_hex(KEY, &[body.as_bytes()]);
     let good = format!("sha256={digest}");
@@ -230,7 +234,9 @@ async fn spaces_and_equal_copies_of_headers_change_nothing_and_contradictions_ar
         let ids = ids.iter().map(|id| ("X-GitHub-Delivery", *id));
         let signatures = signatures.iter().map(|mac| ("X-Hub-Signature-256", *mac));
         let headers: Vec<_> = [JSON].into_iter().chain(ids).chain(signatures).collect();
-        let answer = deliver(&gateway, &Signed::post("acme/github", &headers, body)).await;
+        let answer = gateway
+            .send(&Signed::post("acme/github", &headers, body))
+            .await;
         assert_eq!(answer.status, status, "{what}: {answer:?}");
     }
     let found = messages(&gateway, "github").await;

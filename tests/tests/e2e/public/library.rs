@@ -6,15 +6,13 @@ use std::io::Write as _;
 use data_encoding::{BASE64, HEXLOWER};
 use hookgate::http::client;
 use hookgate_tests::provider::Signed;
+use hookgate_tests::sign;
 use hookgate_tests::sign::{hmac_sha1_base64, hmac_sha256, hmac_sha256_hex};
 
-use super::{
-    JSON, KEY, Row, context, deliver, each_is_in_the_queue, messages, now, post, post_hex, site,
-    start,
-};
+use super::{JSON, KEY, Row, context, each_is_in_the_queue, messages, post, post_hex, site};
 
 fn hour_old_millis() -> u64 {
-    (now().parse::<u64>().unwrap() - 3600) * 1000
+    (sign::now() - 3600) * 1000
 }
 
 fn linear() -> Row {
@@ -22,31 +20,21 @@ fn linear() -> Row {
         r#"{{"action":"update","type":"Issue","data":{{"id":"i1"}},"webhookTimestamp":{}}}"#,
         hour_old_millis()
     );
-    Row {
-        from: "vercel/eve#1570: retries after an hour carry the first attempt's time",
-        source: "linear",
-        plugin: "linear",
-        secrets: vec![("secret", KEY.into())],
-        lines: "",
-        deliveries: vec![post_hex("linear", "Linear-Signature", KEY, body.as_bytes())],
-    }
+    let from = "vercel/eve#1570: retries after an hour carry the first attempt's time";
+    let deliveries = vec![post_hex("linear", "Linear-Signature", KEY, body.as_bytes())];
+    Row::new(from, "linear", KEY, deliveries)
 }
 
 fn paymongo() -> Row {
     let (at, body) = (
-        now(),
+        sign::timestamp(),
         r#"{"data":{"id":"evt_1","attributes":{"type":"payment.paid"}}}"#,
     );
     let signature = hmac_sha256_hex(KEY, &[at.as_bytes(), b".", body.as_bytes()]);
     let header = format!("t={at},te={signature},li=");
-    Row {
-        from: "developers.paymongo.com/docs/securing-webhook: test mode signs in te",
-        source: "paymongo",
-        plugin: "paymongo",
-        secrets: vec![("secret", KEY.into())],
-        lines: "",
-        deliveries: vec![post("paymongo", &[("Paymongo-Signature", &header)], body)],
-    }
+    let from = "developers.paymongo.com/docs/securing-webhook: test mode signs in te";
+    let deliveries = vec![post("paymongo", &[("Paymongo-Signature", &header)], body)];
+    Row::new(from, "paymongo", KEY, deliveries)
 }
 
 fn easypost() -> Row {
@@ -56,14 +44,9 @@ fn easypost() -> Row {
         &[body.as_bytes()],
     );
     let header = format!("hmac-sha256-hex={}", HEXLOWER.encode(&signature));
-    Row {
-        from: "EasyPost/easypost-java#172: the key is the secret's NFKD",
-        source: "easypost",
-        plugin: "easypost",
-        secrets: vec![("secret", "s\u{e9}cret-of-easypost-01".into())],
-        lines: "",
-        deliveries: vec![post("easypost", &[("X-Hmac-Signature", &header)], body)],
-    }
+    let from = "EasyPost/easypost-java#172: the key is the secret's NFKD";
+    let deliveries = vec![post("easypost", &[("X-Hmac-Signature", &header)], body)];
+    Row::new(from, "easypost", "s\u{e9}cret-of-easypost-01", deliveries)
 }
 
 fn twilio() -> Row {
@@ -90,7 +73,7 @@ fn twilio() -> Row {
 fn paddle() -> Row {
     let off_by = |seconds: i64| {
         let (at, body) = (
-            now().parse::<i64>().unwrap() + seconds,
+            sign::timestamp().parse::<i64>().unwrap() + seconds,
             format!(r#"{{"event_id":"e{seconds}"}}"#),
         );
         let signature = hmac_sha256_hex(KEY, &[format!("{at}:{body}").as_bytes()]);
@@ -100,14 +83,9 @@ fn paddle() -> Row {
             &body,
         )
     };
-    Row {
-        from: "PaddleHQ/paddle-node-sdk#30: tunnels and clocks are off by more than 5 s",
-        source: "paddle",
-        plugin: "paddle",
-        secrets: vec![("secret", KEY.into())],
-        lines: "",
-        deliveries: [-7, 7].map(off_by).into(),
-    }
+    let from = "PaddleHQ/paddle-node-sdk#30: tunnels and clocks are off by more than 5 s";
+    let deliveries = [-7, 7].map(off_by).into();
+    Row::new(from, "paddle", KEY, deliveries)
 }
 
 fn recharge() -> Row {
@@ -126,14 +104,10 @@ fn recharge() -> Row {
             "{}",
         )
     };
-    Row {
-        from: "docs.getrecharge.com: signatures count for two days; a body does not name its topic",
-        source: "recharge",
-        plugin: "recharge",
-        secrets: vec![("secret", KEY.into())],
-        lines: "",
-        deliveries: ["charge/paid", "charge/updated"].map(of).into(),
-    }
+    let from =
+        "docs.getrecharge.com: signatures count for two days; a body does not name its topic";
+    let deliveries = ["charge/paid", "charge/updated"].map(of).into();
+    Row::new(from, "recharge", KEY, deliveries)
 }
 
 fn polar() -> Row {
@@ -143,7 +117,7 @@ fn polar() -> Row {
         .decode(format!("{}A=", "B".repeat(42)).as_bytes())
         .unwrap();
     let under = |(id, key): (&str, &[u8])| {
-        let at = now();
+        let at = sign::timestamp();
         let mac = hmac_sha256(key, &[format!("{id}.{at}.{{}}").as_bytes()]);
         let signature = format!("v1,{}", BASE64.encode(&mac));
         post(
@@ -172,15 +146,15 @@ fn polar() -> Row {
 #[tokio::test]
 async fn only_a_source_with_basic_credentials_asks_for_them() {
     let secret = [("secret", KEY.as_bytes())];
-    let site = site().source("basic", "bandwidth", &secret, "").unwrap();
-    let site = site.source("other", "telegram", &secret, "").unwrap();
-    let gateway = start(&site).await;
+    let site = site().source("basic", "bandwidth", &secret, "");
+    let site = site.source("other", "telegram", &secret, "");
+    let gateway = site.serve().await;
     let (to, none) = (gateway.ingress.into(), http::HeaderMap::new());
     for (path, expected) in [
         ("/in/acme/basic", Some("Basic realm=\"\"")),
         ("/in/acme/other", None),
     ] {
-        let reply = client::deliver(&to, &http::Method::POST, path, &none, "{}".into());
+        let reply = to.send(&http::Method::POST, path, &none, "{}".into());
         let reply = reply.await.unwrap();
         let asked = reply
             .headers
@@ -210,9 +184,9 @@ async fn what_providers_send_is_taken_with_their_presets_alone() {
 async fn a_signature_in_the_query_is_neither_content_nor_in_the_message() {
     let secret = [("secret", KEY.as_bytes())];
     let timed = "options = { header = \"query:signature\", timestamp = \"query:t\", signed = \"{timestamp}.{body}\" }";
-    let site = site().source("pandadoc", "pandadoc", &secret, "").unwrap();
-    let site = site.source("timed", "hmac", &secret, timed).unwrap();
-    let gateway = start(&site).await;
+    let site = site().source("pandadoc", "pandadoc", &secret, "");
+    let site = site.source("timed", "hmac", &secret, timed);
+    let gateway = site.serve().await;
     let body = r#"[{"event":"document_state_changed","data":{"id":"doc-1"}}]"#;
     let sign = |before: &str| hmac_sha256_hex(KEY, &[before.as_bytes(), body.as_bytes()]);
     let at = |time: u64| {
@@ -221,7 +195,7 @@ async fn a_signature_in_the_query_is_neither_content_nor_in_the_message() {
             sign(&format!("{time}."))
         )
     };
-    let time = now().parse().unwrap();
+    let time = sign::timestamp().parse().unwrap();
     for (target, expected) in [
         (
             format!("pandadoc?shop=1&signature={}", sign("")),
@@ -234,10 +208,10 @@ async fn a_signature_in_the_query_is_neither_content_nor_in_the_message() {
         (at(time), (202, false)),
         (at(time + 1), (200, true)),
     ] {
-        let answer = deliver(&gateway, &post(&target, &[], body)).await;
+        let answer = gateway.send(&post(&target, &[], body)).await;
         assert_eq!((answer.status, answer.duplicate), expected, "{target}");
     }
-    let all = gateway.events().await.unwrap();
+    let all = gateway.queued().await;
     let queries: Vec<_> = all.iter().map(|it| context(it)["query"].clone()).collect();
     assert_eq!(queries, ["shop=1", "shop=1"]);
     gateway.terminate().await.unwrap();
@@ -246,21 +220,19 @@ async fn a_signature_in_the_query_is_neither_content_nor_in_the_message() {
 #[tokio::test]
 async fn the_id_of_cursors_delivery_names_no_event_unless_the_source_says_so() {
     let secret = [("secret", KEY.as_bytes())];
-    let site = site().source("plain", "cursor", &secret, "").unwrap();
-    let site = site
-        .source(
-            "own",
-            "cursor",
-            &secret,
-            "options.id = \"header:X-Webhook-ID\"",
-        )
-        .unwrap();
-    let gateway = start(&site).await;
+    let site = site().source("plain", "cursor", &secret, "");
+    let site = site.source(
+        "own",
+        "cursor",
+        &secret,
+        "options.id = \"header:X-Webhook-ID\"",
+    );
+    let gateway = site.serve().await;
     let signature = format!("sha256={}", hmac_sha256_hex(KEY, &[b"{}"]));
     for (source, events) in [("plain", 1), ("own", 2)] {
         for id in ["d1", "d2"] {
             let headers = [("X-Webhook-Signature", &*signature), ("X-Webhook-ID", id)];
-            deliver(&gateway, &post(source, &headers, "{}")).await;
+            gateway.send(&post(source, &headers, "{}")).await;
         }
         assert_eq!(messages(&gateway, source).await.len(), events, "{source}");
     }
@@ -280,10 +252,8 @@ fn gzip(bytes: &[u8], at: u32) -> Vec<u8> {
 #[tokio::test]
 async fn a_retry_that_is_compressed_anew_is_the_same_event() {
     let site = site();
-    let site = site
-        .source("nylas", "nylas", &[("secret", KEY.as_bytes())], "")
-        .unwrap();
-    let gateway = start(&site).await;
+    let site = site.source("nylas", "nylas", &[("secret", KEY.as_bytes())], "");
+    let gateway = site.serve().await;
     let json =
         br#"{"specversion":"1.0","type":"message.created","id":"ny-1","data":{"grant_id":"g1"}}"#;
     for (at, duplicate) in [(0, false), (1, true)] {
@@ -294,7 +264,9 @@ async fn a_retry_that_is_compressed_anew_is_the_same_event() {
             ("Content-Encoding", "gzip"),
             ("X-Nylas-Signature", &*signature),
         ];
-        let answer = deliver(&gateway, &Signed::post("acme/nylas", &headers, body)).await;
+        let answer = gateway
+            .send(&Signed::post("acme/nylas", &headers, body))
+            .await;
         assert!(
             answer.is_promise() && answer.duplicate == duplicate,
             "{answer:?}"

@@ -1,5 +1,6 @@
 //! Tests notifications that report only that something changed. Two changes produce identical bytes but are two events.
 
+use hookgate_tests::assert::assert_contains;
 use hookgate_tests::provider::Signed;
 
 use super::{Row, each_is_in_the_queue, post, post_hex, site};
@@ -8,14 +9,7 @@ const CLIENT_STATE: &str = "client-state-of-mine-0123";
 
 /// Returns a test case that sends the same delivery twice to a source with a single secret.
 fn twice(from: &'static str, name: &'static str, secret: &str, delivery: Signed) -> Row {
-    Row {
-        from,
-        source: name,
-        plugin: name,
-        secrets: vec![("secret", secret.into())],
-        lines: "",
-        deliveries: vec![delivery.clone(), delivery],
-    }
+    Row::new(from, name, secret, vec![delivery.clone(), delivery])
 }
 
 fn clickup() -> Row {
@@ -96,14 +90,12 @@ async fn check_says_that_heartbeats_count_as_one_and_what_makes_each_an_event() 
     const KEY: &str = "a-bearer-token-0123456789";
     let plain = "options.token = \"header:Authorization\"\noptions.prefix = \"Bearer \"";
     let secret = [("secret", KEY.as_bytes())];
-    let site = site().source("plain", "token", &secret, plain).unwrap();
-    let (fine, said) = site.check().await.unwrap();
+    let site = site().source("plain", "token", &secret, plain);
+    let (fine, said) = site.check().await;
     assert!(fine, "{said}");
     let warning = "warning: tenants.acme.sources.plain.repeat: ";
-    assert!(
-        said.contains(warning) && said.contains("\"deliver\""),
-        "{said}"
-    );
+    assert_contains(&said, warning);
+    assert_contains(&said, "\"deliver\"");
 
     let body =
         r#"{"version":"4","status":"firing","alerts":[{"labels":{"alertname":"Watchdog"}}]}"#;
@@ -129,6 +121,6 @@ async fn a_content_ttl_of_a_second_is_taken() {
     let key: &[u8] = b"app-secret-of-0123456789";
     let lines = "content_ttl = \"1s\"";
     let site = site().source("dropbox", "dropbox", &[("secret", key)], lines);
-    let (fine, said) = site.unwrap().check().await.unwrap();
+    let (fine, said) = site.check().await;
     assert!(fine, "{said}");
 }

@@ -2,19 +2,13 @@
 
 use hookgate_tests::provider::Signed;
 use hookgate_tests::raw;
+use hookgate_tests::sign;
 use hookgate_tests::sign::{hmac_sha1_base64, hmac_sha256_hex};
 use serde_json::Value;
 
-use super::{KEY, context, deliver, github, messages, now, post, site, start};
+use super::{KEY, context, github, messages, post, site};
 
 const TWILIO: &str = "12345678901234567890123456789012";
-
-fn get(target: &str, headers: &[(&str, &str)]) -> Signed {
-    Signed {
-        method: "GET".into(),
-        ..Signed::post(target, headers, "")
-    }
-}
 
 fn is_about(message: &Value, what: &str) -> bool {
     context(message).to_string().contains(what)
@@ -29,22 +23,22 @@ async fn deliveries_by_get_are_known_by_their_query_and_bring_it_to_the_queue() 
     let site = site().source("token", "token", &[("secret", KEY.as_bytes())], token);
     let twilio = [("secret", TWILIO.as_bytes())];
     let lines = format!("public_url = \"{url}\"");
-    let site = site.unwrap().source("twilio", "twilio", &twilio, &lines);
-    let gateway = start(&site.unwrap()).await;
+    let site = site.source("twilio", "twilio", &twilio, &lines);
+    let gateway = site.serve().await;
     let texts = ["first", "second"];
     for text in texts {
         let target =
             format!("acme/token?secret={KEY}&msisdn=447700900001&text={text}&messageId={text}-1");
-        assert_eq!(deliver(&gateway, &get(&target, &[])).await.status, 202);
+        gateway.assert_status(&Signed::get(&target, &[]), 202).await;
     }
     let calls = ["CA1", "CA2"];
     for call in calls {
         let query = format!("?CallSid={call}&CallStatus=completed");
         let signature = hmac_sha1_base64(TWILIO.as_bytes(), &[url.as_bytes(), query.as_bytes()]);
         let headers = [("X-Twilio-Signature", &*signature)];
-        let delivery = get(&format!("acme/twilio{query}"), &headers);
+        let delivery = Signed::get(&format!("acme/twilio{query}"), &headers);
         // Twilio gets a 200 response with instructions even for a new event.
-        let answer = deliver(&gateway, &delivery).await;
+        let answer = gateway.send(&delivery).await;
         assert!(
             answer.is_promise() && !answer.duplicate,
             "{call}: {answer:?}"
@@ -64,9 +58,9 @@ async fn deliveries_by_get_are_known_by_their_query_and_bring_it_to_the_queue() 
 #[tokio::test]
 async fn the_rest_of_the_path_and_the_query_are_in_the_message() {
     let secret = [("secret", KEY.as_bytes())];
-    let gateway = start(&site().source("github", "github", &secret, "").unwrap()).await;
+    let gateway = site().source("github", "github", &secret, "").serve().await;
     let delivery = github("github/customer-7?team=3", KEY, "d1", r#"{"zen":"x"}"#);
-    assert_eq!(deliver(&gateway, &delivery).await.status, 202);
+    gateway.assert_status(&delivery, 202).await;
     let found = messages(&gateway, "github").await;
     assert!(is_about(&found[0], "customer-7"), "{found:?}");
     assert!(is_about(&found[0], "team=3"), "{found:?}");
@@ -76,12 +70,12 @@ async fn the_rest_of_the_path_and_the_query_are_in_the_message() {
 #[tokio::test]
 async fn a_query_of_thirty_kib_is_in_the_message_whole() {
     let secret = [("secret", KEY.as_bytes())];
-    let gateway = start(&site().source("github", "github", &secret, "").unwrap()).await;
+    let gateway = site().source("github", "github", &secret, "").serve().await;
     let long = "q".repeat(30 << 10);
     for last in ["1", "2"] {
         let target = format!("github?note={long}{last}");
         let delivery = github(&target, KEY, "d1", r#"{"zen":"x"}"#);
-        assert_eq!(deliver(&gateway, &delivery).await.status, 202, "{last}");
+        assert_eq!(gateway.status_of(&delivery).await, 202, "{last}");
     }
     let found = messages(&gateway, "github").await;
     assert_eq!(found.len(), 2);
@@ -96,16 +90,16 @@ async fn a_query_of_thirty_kib_is_in_the_message_whole() {
 async fn notifications_whose_content_is_their_signed_query_are_each_in_the_queue() {
     let secret = [("secret", KEY.as_bytes())];
     let site = site().source("mercado-pago", "mercado-pago", &secret, "");
-    let gateway = start(&site.unwrap()).await;
+    let gateway = site.serve().await;
     let payments = ["111", "222"];
     for payment in payments {
-        let at = now();
+        let at = sign::timestamp();
         let signed = format!("id:{payment};request-id:r{payment};ts:{at};");
         let signature = format!("ts={at},v1={}", hmac_sha256_hex(KEY, &[signed.as_bytes()]));
         let request = format!("r{payment}");
         let headers = [("x-signature", &*signature), ("x-request-id", &request)];
         let target = format!("acme/mercado-pago?data.id={payment}&type=payment");
-        let answer = deliver(&gateway, &Signed::post(&target, &headers, "")).await;
+        let answer = gateway.send(&Signed::post(&target, &headers, "")).await;
         assert_eq!((answer.status, answer.duplicate), (200, false), "{payment}");
     }
     let found = messages(&gateway, "mercado-pago").await;
@@ -124,12 +118,10 @@ async fn a_validation_token_of_graph_is_answered_decoded() {
         "Validation: Testing client application reachability for subscription Request-Id: 877cb92e";
     let encoded = TOKEN.replace(':', "%3A").replace(' ', "+");
     let secret = [("secret", KEY.as_bytes())];
-    let gateway = start(
-        &site()
-            .source("graph", "microsoft-graph", &secret, "")
-            .unwrap(),
-    )
-    .await;
+    let gateway = site()
+        .source("graph", "microsoft-graph", &secret, "")
+        .serve()
+        .await;
     let target = format!("/in/acme/graph?validationToken={encoded}");
     let headers = [("Content-Type", "text/plain; charset=utf-8")];
     let request = raw::request("POST", &target, &headers, b"");
@@ -138,7 +130,7 @@ async fn a_validation_token_of_graph_is_answered_decoded() {
     assert_eq!(String::from_utf8_lossy(&answer.body), TOKEN);
     let kind = answer.header("content-type").unwrap_or_default();
     assert!(kind.starts_with("text/plain"), "{kind}");
-    assert!(gateway.events().await.unwrap().is_empty());
+    assert!(gateway.queued().await.is_empty());
     gateway.terminate().await.unwrap();
 }
 
@@ -146,22 +138,20 @@ async fn a_validation_token_of_graph_is_answered_decoded() {
 #[tokio::test]
 async fn a_lifecycle_notification_of_graph_is_taken_and_a_batch_with_a_foreign_item_is_not() {
     let secret = [("secret", KEY.as_bytes())];
-    let gateway = start(
-        &site()
-            .source("graph", "microsoft-graph", &secret, "")
-            .unwrap(),
-    )
-    .await;
+    let gateway = site()
+        .source("graph", "microsoft-graph", &secret, "")
+        .serve()
+        .await;
     let lifecycle = format!(
         r#"{{"value":[{{"subscriptionId":"s","lifecycleEvent":"reauthorizationRequired","clientState":"{KEY}","tenantId":"t","resource":"x"}}]}}"#
     );
-    let answer = deliver(&gateway, &post("graph", &[], &lifecycle)).await;
+    let answer = gateway.send(&post("graph", &[], &lifecycle)).await;
     assert_eq!(answer.status, 202, "{answer:?}");
     let foreign = format!(
         r#"{{"value":[{{"subscriptionId":"s","clientState":"{KEY}"}},{{"subscriptionId":"s2","clientState":null}}]}}"#
     );
-    let answer = deliver(&gateway, &post("graph", &[], &foreign)).await;
+    let answer = gateway.send(&post("graph", &[], &foreign)).await;
     assert_eq!(answer.status, 401, "{answer:?}");
-    assert_eq!(gateway.events().await.unwrap().len(), 1);
+    assert_eq!(gateway.queued().await.len(), 1);
     gateway.terminate().await.unwrap();
 }

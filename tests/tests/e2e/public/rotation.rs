@@ -3,11 +3,12 @@
 use std::fs;
 
 use hookgate_tests::gateway::Gateway;
+use hookgate_tests::poll::until;
 use hookgate_tests::provider::Answer;
 use hookgate_tests::site::Site;
 
-use super::{deliver, github, messages, start};
-use crate::world::{self, until};
+use super::{github, messages};
+use crate::world;
 
 const OLD: &str = "the-old-secret-0123456789";
 const NEW: &str = "the-new-secret-0123456789";
@@ -15,11 +16,11 @@ const BODY: &str = r#"{"zen":"x"}"#;
 
 /// Creates a site that checks for configuration changes every 100 ms.
 fn watching() -> Site {
-    Site::new(&(world::head() + "watch = \"100ms\"\n")).unwrap()
+    Site::new(&(world::head() + "watch = \"100ms\"\n"))
 }
 
 async fn send(gateway: &Gateway, source: &str, id: &str, key: &str) -> Answer {
-    deliver(gateway, &github(source, key, id, BODY)).await
+    gateway.send(&github(source, key, id, BODY)).await
 }
 
 /// From bytedance/deer-flow#4274 and devops-thiago/ThrillhouseBot#89: a redelivery reuses the original id and was
@@ -28,9 +29,9 @@ async fn send(gateway: &Gateway, source: &str, id: &str, key: &str) -> Answer {
 async fn a_redelivery_is_told_as_a_duplicate_or_sent_again_where_that_is_asked_for() {
     let secret = [("secret", OLD.as_bytes())];
     let lines = "redelivery = \"forward\"\nredelivery_after = \"1s\"";
-    let site = watching().source("plain", "github", &secret, "").unwrap();
-    let site = site.source("again", "github", &secret, lines).unwrap();
-    let gateway = start(&site).await;
+    let site = watching().source("plain", "github", &secret, "");
+    let site = site.source("again", "github", &secret, lines);
+    let gateway = site.serve().await;
     for source in ["plain", "again"] {
         let first = send(&gateway, source, "d1", OLD).await;
         assert_eq!((first.status, first.duplicate), (202, false), "{source}");
@@ -54,16 +55,11 @@ async fn a_redelivery_is_told_as_a_duplicate_or_sent_again_where_that_is_asked_f
     gateway.terminate().await.unwrap();
 }
 
-async fn reloads(gateway: &Gateway, result: &str) -> i64 {
-    let name = format!("hookgate_reloads_total{{result=\"{result}\"}}");
-    gateway.metric(&name).await.unwrap_or(0)
-}
-
 /// Applies `change` and waits until the gateway counts one more reload with this `result`.
 async fn reload(gateway: &Gateway, result: &str, change: impl FnOnce()) {
-    let before = reloads(gateway, result).await;
+    let before = gateway.reloads(result).await;
     change();
-    until(result, || async { reloads(gateway, result).await > before }).await;
+    until(result, || async { gateway.reloads(result).await > before }).await;
 }
 
 /// From TabaPay's documentation at Hookdeck (both secrets sign for 48 hours). The source has the old secret, then both,
@@ -71,14 +67,14 @@ async fn reload(gateway: &Gateway, result: &str, change: impl FnOnce()) {
 #[tokio::test]
 async fn no_delivery_is_refused_while_a_secret_is_rotated() {
     let secret = [("secret", OLD.as_bytes())];
-    let site = watching().source("rot", "github", &secret, "").unwrap();
-    let gateway = start(&site).await;
+    let site = watching().source("rot", "github", &secret, "");
+    let gateway = site.serve().await;
     let new = site.path().join("rot.secret.1.key");
     fs::write(&new, NEW).unwrap();
     let files = |files: &str| {
         let config = site.config().replace("[\"file:rot.secret.0.key\"]", files);
         assert_ne!(config, site.config());
-        site.rewrite(&config).unwrap();
+        site.rewrite(&config);
     };
     reload(&gateway, "taken", || {
         files("[\"file:rot.secret.1.key\", \"file:rot.secret.0.key\"]");

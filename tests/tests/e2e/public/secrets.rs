@@ -3,10 +3,11 @@
 use data_encoding::{BASE64, BASE64_NOPAD, BASE64URL, HEXLOWER};
 use hookgate_tests::gateway::Gateway;
 use hookgate_tests::raw;
+use hookgate_tests::sign;
 use hookgate_tests::sign::hmac_sha256_base64;
 
 use super::causes::Refusals;
-use super::{JSON, KEY, deliver, github, now, post, site, start};
+use super::{JSON, KEY, github, post, site};
 
 /// From millw14/merrymen#80 and navali-creations/soothsayer#139: editors and shells add extra bytes to a secret file.
 #[tokio::test]
@@ -29,13 +30,15 @@ async fn a_secret_file_with_more_than_the_secret_verifies_or_check_names_it() {
     let mut site = site();
     for (name, content) in &files {
         let secret = [("secret", &**content)];
-        site = site.source(name, "github", &secret, "").unwrap();
+        site = site.source(name, "github", &secret, "");
     }
-    let (_, said) = site.check().await.unwrap();
+    let (_, said) = site.check().await;
     assert!(!said.contains(SECRET), "{said}");
-    let (gateway, mut refusals) = (start(&site).await, Refusals::of(&site));
+    let (gateway, mut refusals) = (site.serve().await, Refusals::of(&site));
     for (name, _) in &files {
-        let answer = deliver(&gateway, &github(name, SECRET, "d", r#"{"zen":"x"}"#)).await;
+        let answer = gateway
+            .send(&github(name, SECRET, "d", r#"{"zen":"x"}"#))
+            .await;
         let told = said.contains(&format!(".{name}.secrets.secret: "));
         assert!(answer.status == 202 || told, "{name}: {answer:?}\n{said}");
         if answer.status != 202 {
@@ -51,7 +54,7 @@ async fn a_secret_file_with_more_than_the_secret_verifies_or_check_names_it() {
 
 /// Sends a Svix delivery signed with `key` and returns the response status.
 async fn svix(gateway: &Gateway, source: &str, key: &[u8]) -> u16 {
-    let at = now();
+    let at = sign::timestamp();
     let id = format!("m{}", fastrand::u64(..));
     let body = r#"{"type":"x"}"#;
     let pieces = [id.as_bytes(), b".", at.as_bytes(), b".", body.as_bytes()];
@@ -61,7 +64,7 @@ async fn svix(gateway: &Gateway, source: &str, key: &[u8]) -> u16 {
         ("svix-timestamp", &*at),
         ("svix-signature", &*signature),
     ];
-    deliver(gateway, &post(source, &headers, body)).await.status
+    gateway.status_of(&post(source, &headers, body)).await
 }
 
 /// From polarsource/polar#13522 and standard-webhooks#235: implementations derive three different keys from the same
@@ -90,15 +93,15 @@ async fn each_documented_form_of_a_whsec_secret_verifies_or_check_names_it() {
     let mut site = site();
     for (source, secret, lines, _) in rows {
         let secret = [("secret", secret.as_bytes())];
-        site = site.source(source, "svix", &secret, lines).unwrap();
+        site = site.source(source, "svix", &secret, lines);
     }
     let more = [("hex", "svix", &hexadecimal), ("stripe", "stripe", &whole)];
     for (source, plugin, secret) in more {
         let secret = [("secret", secret.as_bytes())];
-        site = site.source(source, plugin, &secret, "").unwrap();
+        site = site.source(source, plugin, &secret, "");
     }
-    let (_, said) = site.check().await.unwrap();
-    let gateway = start(&site).await;
+    let (_, said) = site.check().await;
+    let gateway = site.serve().await;
     for (source, _, _, key) in rows {
         let status = svix(&gateway, source, key).await;
         let documented = ["default", "noprefix", "raw"].contains(&source);
@@ -115,9 +118,9 @@ async fn check_warns_where_retries_may_be_older_than_a_signature_may_be() {
     let secret = [("secret", KEY.as_bytes())];
     let mut site = site();
     for name in ["mailgun", "calendly"] {
-        site = site.source(name, name, &secret, "").unwrap();
+        site = site.source(name, name, &secret, "");
     }
-    let (_, said) = site.check().await.unwrap();
+    let (_, said) = site.check().await;
     for name in ["mailgun", "calendly"] {
         let warning = format!("warning: tenants.acme.sources.{name}.max_age: ");
         assert!(said.contains(&warning), "{name}: {said}");
@@ -130,7 +133,7 @@ async fn an_intent_to_receive_of_xero_is_answered_with_nothing_and_a_forged_one_
     const SECRET: &[u8] = b"LR+QgKlbRciIPYpi65tTKLaZ3FzLLofCNEQWrRXqWXI=";
     const BODY: &[u8] = br#"{"events":[],"firstEventSequence": 0,"lastEventSequence": 0, "entropy": "WXUAMNYXPMQEDHQLSISU"}"#;
     let site = site().source("xero", "xero", &[("secret", SECRET)], "");
-    let gateway = start(&site.unwrap()).await;
+    let gateway = site.serve().await;
     let good = hmac_sha256_base64(SECRET, &[BODY]);
     let other = if good.starts_with('A') { "B" } else { "A" };
     let forged = format!("{other}{}", &good[1..]);
@@ -143,6 +146,6 @@ async fn an_intent_to_receive_of_xero_is_answered_with_nothing_and_a_forged_one_
     assert_eq!((answer.status, answer.body.len()), (200, 0), "{answer:?}");
     assert_eq!(answer.header("set-cookie"), None);
     assert_eq!(send(&forged).await.status, 401);
-    assert!(gateway.events().await.unwrap().is_empty());
+    assert!(gateway.queued().await.is_empty());
     gateway.terminate().await.unwrap();
 }

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 
 use bytes::Bytes;
 use hookgate_tests::gateway::Gateway;
+use hookgate_tests::poll::until;
 use hookgate_tests::raw::{exchange, exchange_with_pause};
 use hookgate_tests::sign::hmac_sha256_hex;
 use hookgate_tests::site::Site;
@@ -13,20 +14,20 @@ use hyper::client::conn::http2;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use tokio::net::TcpStream;
 
-use super::{KEY, body, deliver, github, messages, site, start};
-use crate::world::{self, until};
+use super::{KEY, body, github, messages, site};
+use crate::world;
 
 /// From microsoft/ghcrawler#148 (GitHub sends up to 25 MB) and backstage/backstage#28910.
 #[tokio::test]
 async fn a_delivery_that_is_too_large_is_logged() {
     let secret = [("secret", KEY.as_bytes())];
-    let site = site().source("github", "github", &secret, "").unwrap();
-    let gateway = start(&site).await;
+    let site = site().source("github", "github", &secret, "");
+    let gateway = site.serve().await;
     let body = format!(r#"{{"zen":"{}"}}"#, "x".repeat(1_200_000));
-    let answer = deliver(&gateway, &github("github", KEY, "d1", &body)).await;
+    let answer = gateway.send(&github("github", KEY, "d1", &body)).await;
     assert_eq!(answer.status, 413, "{answer:?}");
     until("a line that names the source and the limits", || async {
-        let log = site.log().unwrap();
+        let log = site.log();
         log.lines().any(|line| {
             let words = [
                 "too large",
@@ -48,15 +49,13 @@ async fn a_large_delivery_is_taken_where_the_limits_are_raised() {
     let head = world::head().replace("[server]\n", server);
     let head = head + "\n[queue]\nmax_message = \"25MiB\"\n";
     let secret = [("secret", KEY.as_bytes())];
-    let site = Site::new(&head)
-        .unwrap()
-        .source("github", "github", &secret, "");
-    let site = site.unwrap();
-    let (fine, said) = site.check().await.unwrap();
+    let site = Site::new(&head).source("github", "github", &secret, "");
+
+    let (fine, said) = site.check().await;
     assert!(fine, "{said}");
-    let gateway = start(&site).await;
+    let gateway = site.serve().await;
     let body = format!(r#"{{"zen":"{}"}}"#, "x".repeat(10_000_000));
-    let answer = deliver(&gateway, &github("github", KEY, "d1", &body)).await;
+    let answer = gateway.send(&github("github", KEY, "d1", &body)).await;
     assert_eq!(answer.status, 202, "{answer:?}");
     gateway.terminate().await.unwrap();
 }
@@ -124,8 +123,8 @@ async fn http2(to: SocketAddr, body: String) -> u16 {
 async fn hmac() -> (Site, Gateway) {
     let lines = "options.header = \"X-Sig\"\noptions.id = \"json:/id\"";
     let site = site().source("s", "hmac", &[("secret", KEY.as_bytes())], lines);
-    let site = site.unwrap();
-    let gateway = start(&site).await;
+
+    let gateway = site.serve().await;
     (site, gateway)
 }
 

@@ -8,13 +8,14 @@ use hookgate::http::client;
 use hookgate_backends::aws::Aws;
 use hookgate_backends::proxy::{Fault, FaultProxy, Plan, Protocol};
 use hookgate_backends::redis::Redis;
+use hookgate_tests::assert::assert_contains;
+use hookgate_tests::gateway;
 use http::{HeaderMap, HeaderValue, Method};
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
-use super::{ENVIRONMENT, configured, said, serving, stopped};
+use super::{ENVIRONMENT, said, serving, stopped};
 use crate::world;
-use hookgate_tests::gateway;
 
 /// Returns the address of the shared AWS emulator. Each test uses its own table and queue names.
 fn stand_in() -> SocketAddr {
@@ -96,7 +97,7 @@ fn config(at: SocketAddr, table: &str, queue: &str, more: &str) -> String {
 
 /// Returns the output of `check` and `serve` for this configuration, with the address replaced by a placeholder.
 async fn refused(config: &str, at: SocketAddr) -> String {
-    let directory = configured(config);
+    let directory = world::configured(config);
     let check = said(directory.path(), &["check"]).await;
     let serve = said(directory.path(), &["serve"]).await;
     (check + &serve).replace(&at.to_string(), "AT")
@@ -169,7 +170,7 @@ async fn expired_credentials_are_refused() {
 #[tokio::test]
 async fn no_credentials_at_all_are_told_with_where_they_come_from() {
     let at = stand_in();
-    let directory = configured(&config(at, "claims", "events", ""));
+    let directory = world::configured(&config(at, "claims", "events", ""));
     let mut command = gateway::command(directory.path());
     command.arg("check").env("HOME", directory.path());
     command
@@ -181,7 +182,7 @@ async fn no_credentials_at_all_are_told_with_where_they_come_from() {
     let output = command.output().await.expect("the binary runs");
     let text = String::from_utf8_lossy(&output.stdout);
     assert_eq!(output.status.code(), Some(78), "{text}");
-    assert!(text.contains("provide credentials: an IAM role"), "{text}");
+    assert_contains(&text, "provide credentials: an IAM role");
 }
 
 #[tokio::test]
@@ -205,10 +206,10 @@ async fn a_redis_that_may_evict_claims_is_refused_unless_that_is_allowed() {
         )
     };
     let at = url.strip_prefix("redis://").unwrap_or(&url).to_owned();
-    let directory = configured(&config(""));
+    let directory = world::configured(&config(""));
     let mut text = said(directory.path(), &["check"]).await;
     text += &said(directory.path(), &["serve"]).await;
-    let allowed = configured(&config("redis.allow_eviction = true\n"));
+    let allowed = world::configured(&config("redis.allow_eviction = true\n"));
     text += &said(allowed.path(), &["check"]).await;
     assert_snapshot!(text.replace(&at, "AT"));
 }
@@ -216,7 +217,7 @@ async fn a_redis_that_may_evict_claims_is_refused_unless_that_is_allowed() {
 #[tokio::test]
 async fn backends_out_of_reach_are_waited_for() {
     let nobody = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));
-    let directory = configured(&config(nobody, "claims", "events", ""));
+    let directory = world::configured(&config(nobody, "claims", "events", ""));
     let directory = directory.path();
     let gateway = serving(directory).await;
     let (status, ready) = client::get(gateway.admin, "/readyz")
@@ -227,8 +228,8 @@ async fn backends_out_of_reach_are_waited_for() {
     let troubles = ready["troubles"].as_array().expect("troubles");
     assert_eq!(troubles.len(), 2, "{ready}");
     let log = stopped(gateway, directory).await;
-    assert!(log.contains("Connection refused"), "{log}");
+    assert_contains(&log, "Connection refused");
     // Unlike `serve`, `check` does not wait. It reports the current state as an error.
     let check = said(directory, &["check"]).await;
-    assert!(check.contains("exit code 78"), "{check}");
+    assert_contains(&check, "exit code 78");
 }

@@ -1,16 +1,15 @@
 //! Tests the errors for mistakes in the configuration file and in the files and secrets that it refers to.
 
-use insta::assert_snapshot;
-
 use hookgate_tests::gateway;
 use hookgate_tests::site::Site;
+use insta::assert_snapshot;
 
-use super::{SECRET, configured, output_of, said, told_of_one_source};
+use super::{SECRET, output_of, said, told_of_one_source};
 use crate::world;
 
 /// Returns the output of `check` and `serve`, which both reject a malformed configuration.
 async fn refused(config: &str) -> String {
-    let directory = configured(config);
+    let directory = world::configured(config);
     let check = said(directory.path(), &["check"]).await;
     let serve = said(directory.path(), &["serve"]).await;
     check + &serve
@@ -36,7 +35,7 @@ async fn a_missing_file_is_refused() {
 
 #[tokio::test]
 async fn a_configuration_in_an_environment_variable_is_checked_like_a_file() {
-    let directory = configured("");
+    let directory = world::configured("");
     let config = world::head() + &world::orders("acme", "good", "SECRET");
     let check = async |text: Option<&str>| {
         let mut command = gateway::command(directory.path());
@@ -54,7 +53,7 @@ async fn a_certificate_and_its_key_may_stand_in_environment_variables() {
     let made = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
     let tls = "tls_certificate = \"env:CERTIFICATE\"\ntls_key = \"env:CERTIFICATE_KEY\"\n";
     let config = world::head().replace("[server]\n", &format!("[server]\n{tls}"));
-    let directory = configured(&config);
+    let directory = world::configured(&config);
     let check = async |key: Option<String>| {
         let mut command = gateway::command(directory.path());
         command.arg("check").env("CERTIFICATE", made.cert.pem());
@@ -67,7 +66,7 @@ async fn a_certificate_and_its_key_may_stand_in_environment_variables() {
 
 #[tokio::test]
 async fn a_good_file_has_no_problems() {
-    let directory = configured(&(world::head() + &world::orders("acme", "good", "SECRET")));
+    let directory = world::configured(&(world::head() + &world::orders("acme", "good", "SECRET")));
     assert_snapshot!(said(directory.path(), &["check"]).await);
 }
 
@@ -79,19 +78,19 @@ fn beside_a_good_one(bad: &str) -> String {
 #[tokio::test]
 async fn an_unknown_plugin_stops_only_its_source() {
     let bad = world::orders("acme", "bad", "SECRET").replace("\"hmac\"", "\"hmca\"");
-    assert_snapshot!(told_of_one_source(&configured(&beside_a_good_one(&bad))).await);
+    assert_snapshot!(told_of_one_source(&world::configured(&beside_a_good_one(&bad))).await);
 }
 
 #[tokio::test]
 async fn a_missing_secret_stops_only_its_source() {
     let bad = world::orders("acme", "bad", "MISSING");
-    assert_snapshot!(told_of_one_source(&configured(&beside_a_good_one(&bad))).await);
+    assert_snapshot!(told_of_one_source(&world::configured(&beside_a_good_one(&bad))).await);
 }
 
 #[tokio::test]
 async fn a_short_key_stops_only_its_source() {
     let bad = world::orders("acme", "bad", "SHORT");
-    assert_snapshot!(told_of_one_source(&configured(&beside_a_good_one(&bad))).await);
+    assert_snapshot!(told_of_one_source(&world::configured(&beside_a_good_one(&bad))).await);
 }
 
 /// Covers mistakes from every loading stage: an unknown key, a value of the wrong type, a duplicate table, a missing
@@ -109,7 +108,7 @@ async fn every_problem_is_told_at_once_whatever_the_stage() {
         "\n[tenants.acme.sources.shape]\nordering = \"kye\"\n",
         &world::orders("acme", "good", "SECRET"),
     ];
-    let directory = configured(&(head + &sources.concat()));
+    let directory = world::configured(&(head + &sources.concat()));
     std::fs::write(directory.path().join("file"), "").unwrap();
     assert_snapshot!(said(directory.path(), &["check"]).await);
 }
@@ -123,7 +122,7 @@ async fn a_mistake_among_the_plugins_limits_hides_no_sources_problem() {
     // reported.
     for mistake in ["fuel = \"lots\"", "fuel = 0"] {
         let head = world::head().replace("[plugins]\n", &format!("[plugins]\n{mistake}\n"));
-        let all = said(configured(&(head + &sources)).path(), &["check"]).await;
+        let all = said(world::configured(&(head + &sources)).path(), &["check"]).await;
         let errors = all.lines().filter(|line| line.contains(": error: "));
         text.extend(errors.flat_map(|line| [line, "\n"]).chain(["\n"]));
     }
@@ -138,7 +137,7 @@ async fn more_mistakes_than_are_told_are_said_to_be_there() {
             .into_iter()
             .chain(keys)
             .collect::<String>();
-        let text = said(configured(&config).path(), &["check", "--offline"]).await;
+        let text = said(world::configured(&config).path(), &["check", "--offline"]).await;
         assert_eq!(text.matches("unknown key").count(), 50, "{text}");
         assert_eq!(
             text.contains("more than 50 invalid entries"),
@@ -157,7 +156,7 @@ async fn a_sample_that_its_plugin_fails_on_is_warned_of() {
         "public_url = \"https://h.test/\"",
     );
     let site = Site::new(&head).and_then(|site| site.source("s", "messagebird", &secret, url));
-    let (is_good, said) = site.unwrap().check().await.unwrap();
+    let (is_good, said) = site.check().await;
     let says = "warning: tenants.acme.sources.s: the plugin's sample would get 500: the plugin used up its fuel";
     assert!(is_good && said.contains(says), "{said}");
 }
@@ -172,7 +171,7 @@ async fn a_certificate_that_is_of_no_use_is_told_with_its_line() {
 
 #[tokio::test]
 async fn check_tells_scripts_what_it_tells_people() {
-    let directory = configured(&beside_a_good_one(&world::orders("acme", "bad", "SHORT")));
+    let directory = world::configured(&beside_a_good_one(&world::orders("acme", "bad", "SHORT")));
     let text = said(directory.path(), &["check", "--json"]).await;
     let json = text
         .split_once("--- standard output\n")

@@ -10,7 +10,7 @@ use hookgate_tests::provider::Connection;
 use insta::assert_snapshot;
 use tempfile::TempDir;
 
-use super::{SECRET, configured, said, serving};
+use super::{SECRET, said, serving};
 use crate::compatibility::RELEASE;
 use crate::world;
 
@@ -20,12 +20,12 @@ fn config() -> String {
 
 /// Returns a gateway that has accepted 20 orders.
 async fn used() -> (TempDir, Gateway) {
-    let directory = configured(&config());
+    let directory = world::configured(&config());
     let gateway = serving(directory.path()).await;
     let mut connection = Connection::to(gateway.ingress);
     for number in 0..20 {
         let order = world::order("acme/orders", SECRET, &format!("o-{number}"), "c-1", "note");
-        let answer = connection.deliver(&order).await.expect("an answer");
+        let answer = connection.send(&order).await;
         assert_eq!(answer.status, 202, "{answer:?}");
     }
     (directory, gateway)
@@ -89,14 +89,14 @@ fn flip(segment: &Path, id: &str) {
 
 #[tokio::test]
 async fn a_store_path_that_is_a_file_is_refused() {
-    let directory = configured(&(config() + "\n[store]\npath = \"file\"\n"));
+    let directory = world::configured(&(config() + "\n[store]\npath = \"file\"\n"));
     fs::write(directory.path().join("file"), "not a directory").unwrap();
     assert_snapshot!(said(directory.path(), &["serve"]).await);
 }
 
 #[tokio::test]
 async fn a_store_path_below_a_file_is_refused() {
-    let directory = configured(&(config() + "\n[store]\npath = \"file/data\"\n"));
+    let directory = world::configured(&(config() + "\n[store]\npath = \"file/data\"\n"));
     fs::write(directory.path().join("file"), "not a directory").unwrap();
     assert_snapshot!(said(directory.path(), &["serve"]).await);
 }
@@ -182,11 +182,8 @@ async fn a_second_process_is_refused_and_the_first_serves_on() {
     let (directory, gateway) = used().await;
     let refusal = said(directory.path(), &["serve"]).await;
     let order = world::order("acme/orders", SECRET, "after", "c-1", "");
-    let answer = Connection::to(gateway.ingress)
-        .deliver(&order)
-        .await
-        .unwrap();
+    let answer = gateway.send(&order).await;
     assert_eq!(answer.status, 202);
-    assert_eq!(gateway.events().await.unwrap().len(), 21);
+    assert_eq!(gateway.queued().await.len(), 21);
     assert_snapshot!(refusal);
 }

@@ -8,13 +8,15 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::Stdio;
 
+use hookgate_tests::assert::assert_contains;
 use hookgate_tests::gateway::{self, Gateway, StartError};
+use hookgate_tests::poll::until;
 use hookgate_tests::provider::{Answer, Connection, Signed};
 use rustix::process::Signal;
 use tempfile::TempDir;
 use tokio::process::Command;
 
-use super::{ENVIRONMENT, SECRET, configured, serving};
+use super::{ENVIRONMENT, SECRET, serving};
 use crate::consume::client::{Consumer, code};
 use crate::tmpfs::Tmpfs;
 use crate::world;
@@ -88,7 +90,7 @@ async fn fill(connection: &mut Connection) -> (Vec<String>, Answer) {
     for number in 0..ORDERS {
         let id = format!("o-{number}");
         let order = large(&id);
-        let answer = connection.deliver(&order).await.expect("an answer");
+        let answer = connection.send(&order).await;
         if !answer.is_promise() {
             return (accepted, answer);
         }
@@ -99,14 +101,13 @@ async fn fill(connection: &mut Connection) -> (Vec<String>, Answer) {
 
 async fn status(gateway: &Gateway, id: &str) -> u16 {
     let order = world::order("acme/orders", SECRET, id, "c-1", "");
-    let answer = Connection::to(gateway.ingress).deliver(&order).await;
-    answer.expect("an answer").status
+    gateway.status_of(&order).await
 }
 
 /// Returns how often each order is in the queue.
 async fn held(gateway: &Gateway) -> BTreeMap<String, usize> {
     let mut held = BTreeMap::new();
-    for event in gateway.events().await.expect("the queue is readable") {
+    for event in gateway.queued().await {
         let id = event["attributes"]["ce-id"].as_str().unwrap_or_default();
         *held.entry(id.to_owned()).or_default() += 1;
     }
@@ -127,7 +128,7 @@ async fn start_again(room: &Room, directory: &Path, accepted: &[String]) {
         }
         Err(refusal) => {
             let refusal = refusal.to_string();
-            assert!(refusal.contains("hint: free some disk space"), "{refusal}");
+            assert_contains(&refusal, "hint: free some disk space");
         }
     }
 }
@@ -148,7 +149,7 @@ async fn a_running_gateway_mends_itself_once_there_is_room() {
 
 #[tokio::test]
 async fn a_file_that_may_not_grow_refuses_deliveries_and_keeps_what_was_acknowledged() {
-    let directory = configured(&config());
+    let directory = world::configured(&config());
     fills_up(directory.path(), &Room::Limit, false).await;
 }
 
@@ -162,15 +163,12 @@ fn listen(directory: &Path) {
 /// Consumes all accepted events without any failed call, and waits until new events are accepted again.
 async fn empties(gateway: &Gateway, accepted: &[String]) {
     let queue = Consumer::new(gateway.queue.expect("a listener"), "worker", SECRET);
-    let duplicate = Connection::to(gateway.ingress)
-        .deliver(&large(&accepted[0]))
-        .await;
-    assert_eq!(duplicate.expect("an answer").status, 200);
+    gateway.assert_status(&large(&accepted[0]), 200).await;
     let first = &queue.receive(1).await[0];
     assert_eq!(code(queue.hide(first, 60).await), "ok");
     assert_eq!(code(queue.delete(first).await), "ok");
     assert_eq!(queue.drain().await, accepted[1..]);
-    world::until("there is room again", async || {
+    until("there is room again", async || {
         status(gateway, "after").await == 202
     })
     .await;
@@ -185,18 +183,9 @@ async fn consumers_empty_a_full_disk_and_so_make_room() {
         let mut gateway = room.serve(directory.path()).await;
         let (accepted, refusal) = fill(&mut Connection::to(gateway.ingress)).await;
         assert_eq!((refusal.status, refusal.retry_after), (503, Some(5)));
-        world::until("the metric says so", async || {
-            gateway.metric("hookgate_disk_full").await.ok() == Some(1)
-        })
-        .await;
-        let (_, body) = hookgate::http::client::get(gateway.admin, "/status")
-            .await
-            .unwrap();
-        let status_page = String::from_utf8_lossy(&body);
-        assert!(
-            status_page.contains("the queue's disk is full"),
-            "{status_page}"
-        );
+        gateway.until_metric("hookgate_disk_full", 1).await;
+        let status_page = gateway.page("/status").await;
+        assert_contains(&status_page, "the queue's disk is full");
         if let Room::Mount(data) = &room {
             // Another program fills all the space that the `RESERVE` file does not occupy.
             let reserve = || {
@@ -204,7 +193,7 @@ async fn consumers_empty_a_full_disk_and_so_make_room() {
                     .expect("a reserve")
                     .len()
             };
-            world::until("the gateway is stopped with its reserve", async || {
+            until("the gateway is stopped with its reserve", async || {
                 gateway.signal(Signal::STOP).expect("a signal");
                 while !gateway.is_stopped().expect("its state") {}
                 reserve() > 0 || gateway.signal(Signal::CONT).is_err()
@@ -224,7 +213,7 @@ async fn consumers_empty_a_full_disk_and_so_make_room() {
 
 #[tokio::test]
 async fn consumers_empty_a_file_that_may_not_grow() {
-    let directory = configured(&config());
+    let directory = world::configured(&config());
     listen(directory.path());
     let gateway = Room::Limit.serve(directory.path()).await;
     let (accepted, refusal) = fill(&mut Connection::to(gateway.ingress)).await;
@@ -237,7 +226,7 @@ fn config() -> String {
 }
 
 async fn with_room() -> (TempDir, Room) {
-    let directory = configured(&config());
+    let directory = world::configured(&config());
     let room = Room::mounted_below(directory.path()).await;
     (directory, room.unwrap_or(Room::Limit))
 }
@@ -254,7 +243,7 @@ async fn fills_up(directory: &Path, room: &Room, adds_space: bool) {
         "{refusal:?}"
     );
     if adds_space && room.grow().await {
-        world::until("a delivery is accepted again", async || {
+        until("a delivery is accepted again", async || {
             status(&gateway, "with-room").await != 503
         })
         .await;

@@ -6,13 +6,16 @@ use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 
+use hookgate_tests::assert::assert_contains;
+use hookgate_tests::files;
 use hookgate_tests::gateway::{self, Gateway};
+use hookgate_tests::poll::until;
 use hookgate_tests::provider::Connection;
 use hookgate_tests::worker;
 use insta::assert_snapshot;
 use tokio::process::Command;
 
-use super::{SECRET, configured, output_of, said, serving};
+use super::{SECRET, output_of, said, serving};
 use crate::world::{self, port};
 
 async fn worker_said(directory: &Path, arguments: &[&str]) -> String {
@@ -38,21 +41,13 @@ fn read(directory: &Path, name: &str) -> String {
     fs::read_to_string(directory.join(name)).expect("a file")
 }
 
-fn names(directory: &Path) -> Vec<String> {
-    let entries = directory.read_dir().expect("a directory");
-    let names = entries.map(|entry| entry.expect("an entry").file_name());
-    let mut names: Vec<_> = names.map(|name| name.display().to_string()).collect();
-    names.sort();
-    names
-}
-
 #[tokio::test]
 async fn what_init_writes_has_no_problems_and_is_never_overwritten() {
     let directory = world::directory();
     let at = directory.path();
     let mut text = said(at, &["serve"]).await + &said(at, &["init"]).await;
     text += &worker_said(at, &["init"]).await;
-    let files = names(at);
+    let files = files::names(at);
     let before: Vec<_> = files.iter().map(|name| read(at, name)).collect();
     text += &said(at, &["init"]).await;
     text += &worker_said(at, &["init"]).await;
@@ -97,7 +92,7 @@ async fn an_unwritable_folder_is_told_in_one_line() {
     for program in ["hookgate", "hookgate-worker"] {
         text += &unprivileged(at, program, &["init"]).await;
     }
-    assert_eq!(names(at), [""; 0]);
+    assert_eq!(files::names(at), [""; 0]);
     assert_snapshot!(text);
 }
 
@@ -106,7 +101,7 @@ async fn commands_before_the_workers_first_start_leave_no_file_in_its_way() {
     let directory = world::directory();
     let at = directory.path();
     worker_said(at, &["init"]).await;
-    let before = names(at);
+    let before = files::names(at);
     for (line, words) in [
         ("parked list", "0 keys"),
         ("parked audit", "0 records"),
@@ -114,8 +109,8 @@ async fn commands_before_the_workers_first_start_leave_no_file_in_its_way() {
         ("replay --all", "no worker is running here"),
     ] {
         let text = worker_said(at, &line.split(' ').collect::<Vec<_>>()).await;
-        assert!(text.contains(words), "{text}");
-        assert_eq!(names(at), before, "{line}");
+        assert_contains(&text, words);
+        assert_eq!(files::names(at), before, "{line}");
     }
 }
 
@@ -135,7 +130,7 @@ async fn a_parking_that_may_not_be_written_is_not_blamed_on_the_disk() {
     let text = unprivileged(at, "hookgate-worker", &["parked", "drop", "--all"]).await;
     let words = "cannot use parking/parking.redb: Permission denied (os error 13)\n\
         hint: check `parking.path`, and that this user may write there";
-    assert!(text.contains(words), "{text}");
+    assert_contains(&text, words);
 }
 
 #[tokio::test]
@@ -144,7 +139,7 @@ async fn an_init_that_fails_half_way_leaves_no_secret_behind() {
     let too_long = "a".repeat(300);
     let text = said(directory.path(), &["init", "--config", &too_long]).await;
     assert!(text.contains("exit code 1\n") && text.contains("error: cannot write aaa"));
-    assert_eq!(names(directory.path()), [""; 0]);
+    assert_eq!(files::names(directory.path()), [""; 0]);
 }
 
 #[tokio::test]
@@ -173,7 +168,7 @@ async fn the_workers_file_names_the_queue_of_the_gateway_beside_it() {
             gateway.is_empty()
         );
         let written = read(directory.path(), "worker.toml");
-        assert!(written.contains(lines), "{written}");
+        assert_contains(&written, lines);
     }
 }
 
@@ -187,9 +182,9 @@ async fn the_only_source_need_not_be_named_and_a_folder_of_plugins_may_come_late
         config = config.replace(&format!("{usual}\""), &format!(":{}\"", port()));
     }
     fs::write(at.join("hookgate.toml"), &config).unwrap();
-    let gateway = Gateway::start(at, &[]).await.unwrap();
+    let gateway = Gateway::serve(at, &[]).await;
     let sent = said(at, &["send"]).await;
-    assert!(sent.contains("\n202 Accepted\n"), "{sent}");
+    assert_contains(&sent, "\n202 Accepted\n");
 
     fs::create_dir(at.join("plugins")).unwrap();
     let preset = r#"{"v":1,"name":"forge","version":"1","of":"github","options":{}}"#;
@@ -205,29 +200,29 @@ async fn the_only_source_need_not_be_named_and_a_folder_of_plugins_may_come_late
     }
     fs::write(at.join("hookgate.toml"), &config).unwrap();
     for source in ["acme/own", "acme/shop"] {
-        world::until("the gateway has taken the source", || async {
+        until("the gateway has taken the source", || async {
             said(at, &["send", source]).await.contains("202 Accepted")
         })
         .await;
     }
-    assert_eq!(gateway.events().await.unwrap().len(), 3);
+    assert_eq!(gateway.queued().await.len(), 3);
     assert_snapshot!(said(at, &["send"]).await);
 }
 
 #[tokio::test]
 async fn a_shipped_provider_takes_over_from_a_file_that_is_removed_and_the_log_says_so() {
-    let directory = configured(&(world::head() + &world::orders("acme", "orders", "SECRET")));
+    let directory =
+        world::configured(&(world::head() + &world::orders("acme", "orders", "SECRET")));
     let at = directory.path();
     let gateway = serving(at).await;
     fs::remove_file(at.join("plugins/hmac.wasm")).unwrap();
-    world::until("the log tells", || async {
+    until("the log tells", || async {
         read(at, "log")
             .contains("the built-in plugin `hmac` is now used instead of plugins/hmac.wasm")
     })
     .await;
     let order = world::order("acme/orders", SECRET, "o-1", "c-1", "");
-    let answer = Connection::to(gateway.ingress).deliver(&order).await;
-    assert_eq!(answer.unwrap().status, 202);
+    gateway.assert_status(&order, 202).await;
 }
 
 #[tokio::test]
@@ -237,8 +232,8 @@ async fn a_mistake_among_the_limits_hides_no_misspelt_provider() {
     let config = format!("plugins.fuel = 'much'\n{source}");
     fs::write(directory.path().join("hookgate.toml"), config).unwrap();
     let text = said(directory.path(), &["check"]).await;
-    assert!(text.contains("error: plugins.fuel"), "{text}");
-    assert!(text.contains("did you mean `github`?"), "{text}");
+    assert_contains(&text, "error: plugins.fuel");
+    assert_contains(&text, "did you mean `github`?");
 }
 
 #[tokio::test]
@@ -261,9 +256,9 @@ async fn shipped_providers_are_listed_shown_and_written_without_any_file() {
         rows.count(),
         1 + hookgate::providers::shipped::all().count()
     );
-    assert!(listed.contains("\ngithub "), "{listed}");
+    assert_contains(&listed, "\ngithub ");
     let shown = said(at, &["plugin", "inspect", "whatsapp"]).await;
-    assert!(shown.contains("\nname              whatsapp\n"), "{shown}");
+    assert_contains(&shown, "\nname              whatsapp\n");
     let mut text = String::new();
     for name in ["whatsapp", "whatsapp", "watsapp"] {
         text += &said(at, &["plugin", "export", name, "--out", "plugins"]).await;
@@ -272,7 +267,7 @@ async fn shipped_providers_are_listed_shown_and_written_without_any_file() {
     assert!(of_file.lines().skip(1).eq(shown.lines().skip(1)));
     fs::write(at.join("plugins/whatsapp.json"), "changed").unwrap();
     text += &said(at, &["plugin", "export", "--out", "plugins"]).await;
-    assert_eq!(names(&at.join("plugins")), ["whatsapp.json"]);
+    assert_eq!(files::names(&at.join("plugins")), ["whatsapp.json"]);
     assert_eq!(read(at, "plugins/whatsapp.json"), "changed");
     assert_snapshot!(text);
 }

@@ -5,14 +5,14 @@ use std::fs;
 use insta::assert_snapshot;
 use tempfile::TempDir;
 
-use super::{configured, said, told_of_one_source};
+use super::{said, told_of_one_source};
 use crate::world;
 
 /// Creates a gateway directory in which `file` is the plugin that the source `acme/bad` uses.
 fn with_plugin(file: &[u8]) -> TempDir {
     let good = world::orders("acme", "good", "SECRET");
     let bad = world::orders("acme", "bad", "SECRET").replace("\"hmac\"", "\"shop\"");
-    let directory = configured(&(world::head() + &good + &bad));
+    let directory = world::configured(&(world::head() + &good + &bad));
     fs::write(directory.path().join("plugins/shop.wasm"), file).expect("a file");
     directory
 }
@@ -63,7 +63,7 @@ async fn a_broken_file_of_a_shipped_name_stops_its_source_and_says_what_to_do() 
     let good = world::orders("acme", "good", "SECRET");
     let bad = world::github("acme", "SECRET").replace("github", "stripe");
     let bad = bad.replace("sources.stripe", "sources.bad");
-    let directory = configured(&(world::head() + &good + &bad));
+    let directory = world::configured(&(world::head() + &good + &bad));
     fs::write(directory.path().join("plugins/stripe.wasm"), "<html>").unwrap();
     assert_snapshot!(told_of_one_source(&directory).await);
 }
@@ -73,7 +73,7 @@ async fn a_shipped_provider_says_why_a_file_or_a_pin_keeps_it_from_serving() {
     let pin = format!("pinned.xero = \"{}\"\n", "0".repeat(64));
     let sources = ["whatsapp", "telegram", "xero"]
         .map(|name| world::github("acme", "SECRET").replace("github", name));
-    let directory = configured(&(world::head() + &pin + &sources.concat()));
+    let directory = world::configured(&(world::head() + &pin + &sources.concat()));
     let plugins = directory.path().join("plugins");
     fs::write(plugins.join("meta.wasm"), "").unwrap();
     let token = r#"{"v":1,"name":"token","version":"1","of":"github","options":{}}"#;
@@ -86,7 +86,7 @@ async fn a_shipped_provider_says_why_a_file_or_a_pin_keeps_it_from_serving() {
 #[tokio::test]
 async fn a_plugin_directory_that_is_a_file_is_refused() {
     let directory =
-        configured(&(in_directory("file") + &world::orders("acme", "orders", "SECRET")));
+        world::configured(&(in_directory("file") + &world::orders("acme", "orders", "SECRET")));
     fs::write(directory.path().join("file"), "").unwrap();
     assert_snapshot!(said(directory.path(), &["check"]).await);
 }
@@ -94,12 +94,12 @@ async fn a_plugin_directory_that_is_a_file_is_refused() {
 #[tokio::test]
 async fn a_missing_plugin_directory_is_refused() {
     let config = in_directory("nowhere") + &world::orders("acme", "orders", "SECRET");
-    assert_snapshot!(said(configured(&config).path(), &["check"]).await);
+    assert_snapshot!(said(world::configured(&config).path(), &["check"]).await);
 }
 
 #[tokio::test]
 async fn a_compile_cache_that_is_a_file_is_refused() {
-    let directory = configured("[plugins]\ncache = \"file\"\n");
+    let directory = world::configured("[plugins]\ncache = \"file\"\n");
     fs::write(directory.path().join("file"), "").unwrap();
     let check = said(directory.path(), &["check"]).await;
     assert_snapshot!(check + &said(directory.path(), &["serve"]).await);

@@ -5,12 +5,13 @@ use std::net::TcpListener;
 
 use hookgate::http::client;
 use hookgate_tests::gateway;
+use hookgate_tests::poll::until;
 use hookgate_tests::provider::Connection;
 use insta::assert_snapshot;
 use rustix::process::Signal;
 use serde_json::Value;
 
-use super::{SECRET, configured, output_of, said, serving};
+use super::{SECRET, output_of, said, serving};
 use crate::world;
 
 /// Returns the startup error of a gateway whose listener in `section` has a port that is already in use.
@@ -19,7 +20,7 @@ async fn refused_port(section: &str) -> String {
     let address = taken.local_addr().expect("its address");
     let free = format!("[{section}]\nlisten = \"127.0.0.1:0\"");
     let head = world::head().replace(&free, &format!("[{section}]\nlisten = \"{address}\""));
-    let directory = configured(&head);
+    let directory = world::configured(&head);
     let text = said(directory.path(), &["serve"]).await;
     text.replace(&address.port().to_string(), "PORT")
 }
@@ -47,7 +48,7 @@ async fn events_without_a_gateway_say_where_it_was_looked_for() {
 #[tokio::test]
 async fn health_is_0_of_a_ready_gateway_and_else_1_with_the_reason() {
     let head = world::head().replace("drain_delay = \"0s\"", "drain_delay = \"1h\"");
-    let directory = configured(&head);
+    let directory = world::configured(&head);
     let gateway = serving(directory.path()).await;
     let admin = gateway.admin.to_string();
     let ask = async || {
@@ -56,7 +57,7 @@ async fn health_is_0_of_a_ready_gateway_and_else_1_with_the_reason() {
     };
     let mut text = ask().await;
     gateway.signal(Signal::TERM).expect("it runs");
-    world::until("the gateway drains", async || {
+    until("the gateway drains", async || {
         let answer = client::get(gateway.admin, "/readyz").await;
         answer.is_ok_and(|(status, _)| status == 503)
     })
@@ -76,7 +77,7 @@ async fn health_finds_the_admin_listener_by_the_configuration_in_the_environment
     let free = std::net::SocketAddr::from(([127, 0, 0, 1], world::port()));
     let everywhere = format!("[admin]\nlisten = \"0.0.0.0:{}\"", free.port());
     let head = world::head().replace("[admin]\nlisten = \"127.0.0.1:0\"", &everywhere);
-    let directory = configured(&head);
+    let directory = world::configured(&head);
     let _gateway = serving(directory.path()).await;
     let mut command = gateway::command(directory.path());
     command.args(["health", "--config", "env:HOOKGATE_CONFIG"]);
@@ -87,24 +88,25 @@ async fn health_finds_the_admin_listener_by_the_configuration_in_the_environment
 
 #[tokio::test]
 async fn events_of_a_port_that_nobody_knows_say_so() {
-    let directory = configured(&world::head());
+    let directory = world::configured(&world::head());
     assert_snapshot!(said(directory.path(), &["events", "list"]).await);
 }
 
 #[tokio::test]
 async fn events_with_a_bad_configuration_are_refused_as_check_refuses_it() {
-    let directory = configured("[admin]\nlistne = \"127.0.0.1:0\"\n");
+    let directory = world::configured("[admin]\nlistne = \"127.0.0.1:0\"\n");
     assert_snapshot!(said(directory.path(), &["events", "list"]).await);
 }
 
 #[tokio::test]
 async fn events_are_listed_and_shown_and_an_unknown_one_is_refused() {
-    let directory = configured(&(world::head() + &world::orders("acme", "orders", "SECRET")));
+    let directory =
+        world::configured(&(world::head() + &world::orders("acme", "orders", "SECRET")));
     let gateway = serving(directory.path()).await;
     let mut connection = Connection::to(gateway.ingress);
     for id in ["o-1", "o-2"] {
         let order = world::order("acme/orders", SECRET, id, "c-1", "");
-        assert_eq!(connection.deliver(&order).await.unwrap().status, 202);
+        connection.assert_status(&order, 202).await;
     }
     let admin = gateway.admin.to_string();
     let ask = async |arguments: &[&str]| {

@@ -17,14 +17,15 @@ use std::time::{Duration, Instant};
 
 use hookgate_backends::proxy::Fault;
 use hookgate_tests::gateway::Gateway;
+use plan::{Death, FAIL_POINTS, Plan};
+use providers::Providers;
 use tempfile::TempDir;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
+use verdict::Verdict;
 
 use super::site::{Proxies, Site};
-use plan::{Death, FAIL_POINTS, Plan};
-use providers::Providers;
-use verdict::Verdict;
+use crate::world;
 
 /// The default number of runs. Each fail point causes the first kill in one of them.
 const SEEDS: u64 = 10;
@@ -67,18 +68,11 @@ impl Tally {
     }
 }
 
-fn chosen(variable: &str, default: u64) -> u64 {
-    std::env::var(variable).map_or(default, |text| {
-        text.parse()
-            .unwrap_or_else(|_| panic!("{variable}={text} is no number"))
-    })
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn whatever_breaks_every_acknowledged_event_is_queued_once_and_in_order() {
     let _exclusive = super::HEAVY_LOAD.lock().await;
-    let from = chosen("CHAOS_REMOTE_FROM", 0);
-    let seeds = chosen("CHAOS_REMOTE_SEEDS", SEEDS);
+    let from = world::env_number("CHAOS_REMOTE_FROM", 0);
+    let seeds = world::env_number("CHAOS_REMOTE_SEEDS", SEEDS);
     let started = Instant::now();
     let mut left = from..from + seeds;
     let mut runs = JoinSet::new();

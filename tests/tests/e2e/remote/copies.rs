@@ -40,7 +40,7 @@ async fn copies(kind: Kind) {
         );
     }
     for member in [first, second] {
-        assert!(member.gateway.terminate().await.expect("an end").success());
+        member.gateway.stop().await;
     }
     let messages = site.messages().await;
     let ids: Vec<_> = messages.iter().map(|message| message.id.as_str()).collect();

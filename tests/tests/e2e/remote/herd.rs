@@ -15,6 +15,7 @@ use hookgate::http::client;
 use hookgate_backends::aws::Aws;
 use hookgate_backends::proxy::{Fault, Plan};
 use hookgate_tests::gateway::Gateway;
+use hookgate_tests::poll::until;
 use hookgate_tests::provider::Connection;
 use serde_json::Value;
 use tempfile::TempDir;
@@ -147,8 +148,7 @@ async fn stampede(site: Arc<Site>, gateway: SocketAddr, number: usize, run: Arc<
 }
 
 async fn pressure(gateway: &Gateway) -> String {
-    let answer = client::get(gateway.admin, "/readyz").await;
-    let ready: Value = serde_json::from_slice(&answer.expect("an answer").1).expect("JSON");
+    let ready = gateway.readiness().await;
     ready["pressure"].as_str().unwrap_or_default().to_owned()
 }
 
@@ -208,7 +208,7 @@ async fn more_than_the_queue_takes_is_told_to_come_later_and_nothing_acknowledge
 
     let mut held = consumer.await.expect("the consumer");
     held.extend(site.messages().await);
-    world::until("there is room again", async || {
+    until("there is room again", async || {
         pressure(&member.gateway).await == "open"
     })
     .await;
@@ -244,10 +244,7 @@ async fn until_promised(site: &Site, to: SocketAddr, id: &str) -> bool {
     let mut connection = Connection::to(to);
     let (started, mut pause) = (Instant::now(), Duration::from_millis(100));
     loop {
-        let answer = connection
-            .deliver(&site.letter(id, id))
-            .await
-            .expect("nobody is cut off");
+        let answer = connection.send(&site.letter(id, id)).await;
         if answer.is_promise() {
             return answer.duplicate;
         }

@@ -3,6 +3,7 @@
 
 use hookgate::http::client;
 use hookgate_backends::proxy::{Fault, Plan};
+use hookgate_tests::poll::until;
 use serde_json::Value;
 
 use super::site::{Kind, Member, Proxies, Site};
@@ -59,7 +60,7 @@ async fn store_is_down_and_forwarded(kind: Kind) {
         "{kind:?}: known here, unsettled as it is"
     );
     proxies.heal();
-    world::until("the claim is settled after the outage", async || {
+    until("the claim is settled after the outage", async || {
         site.state(other.directory.path(), "letters/l-1")
             .await
             .as_deref()
@@ -98,7 +99,7 @@ async fn queue_is_broken(kind: Kind, plan: Plan) -> Option<String> {
         "{kind:?} {plan:?}: {refused:?}"
     );
     // The gateway keeps working after the response, until it knows the result of the send or its lease expires.
-    world::until("nothing is at work any more", async || {
+    until("nothing is at work any more", async || {
         let running = member.gateway.metric("hookgate_running_deliveries").await;
         running.expect("the metric") == 0
     })
@@ -172,11 +173,6 @@ async fn a_throttled_claim_store_is_asked_again_and_then_deliveries_are_told_to_
     every_kind(store_is_throttled).join_all().await;
 }
 
-async fn ready(member: &Member) -> Value {
-    let answer = client::get(member.gateway.admin, "/readyz").await;
-    serde_json::from_slice(&answer.expect("an answer").1).expect("JSON")
-}
-
 /// Starts a gateway with a broken backend. The gateway must report the problem, and must stop reporting it once the
 /// backend is fixed.
 async fn starts_in_trouble(kind: Kind, breaks: fn(&Proxies)) {
@@ -186,13 +182,17 @@ async fn starts_in_trouble(kind: Kind, breaks: fn(&Proxies)) {
     let directory = site.directory(&proxies.paths(), "");
     let member = site.member_in(directory, "").await;
     let troubles = async || {
-        ready(&member).await["troubles"]
+        member.gateway.readiness().await["troubles"]
             .as_array()
             .map_or(0, Vec::len)
     };
-    assert!(troubles().await > 0, "{kind:?}: {}", ready(&member).await);
+    assert!(
+        troubles().await > 0,
+        "{kind:?}: {}",
+        member.gateway.readiness().await
+    );
     proxies.heal();
-    world::until("it is without trouble", async || troubles().await == 0).await;
+    until("it is without trouble", async || troubles().await == 0).await;
     let accepted = member
         .deliver_until_promised(&site.letter("l-1", "c-1"))
         .await;

@@ -12,14 +12,17 @@ use hookgate_aws::{self as aws, AwsSettings};
 use hookgate_backends::aws::Aws;
 use hookgate_backends::proxy::{FaultProxy, Plan, Protocol};
 use hookgate_backends::redis::{Redis, RedisCluster};
+use hookgate_tests::assert::assert_contains;
+use hookgate_tests::cli;
 use hookgate_tests::gateway::{self, Gateway, StartError};
+use hookgate_tests::poll::DEADLINE;
 use hookgate_tests::provider::{Answer, Connection, Signed};
 use serde_json::Value;
 use tempfile::TempDir;
 use tokio::time::timeout;
 
 use super::letters;
-use crate::world::{self, DEADLINE};
+use crate::world;
 
 /// The secret of the source `orders`.
 pub const SECRET: &str = "a secret that only this test knows";
@@ -174,7 +177,7 @@ impl Site {
         };
         let directory = site.directory(&site.direct(), "");
         let made = site.run(directory.path(), &["dev", "create-tables"]).await;
-        assert!(made.contains("dead-letter queue exist"), "{made}");
+        assert_contains(&made, "dead-letter queue exist");
         site
     }
 
@@ -235,8 +238,8 @@ impl Site {
             letters += "in_flight = \"wait\"\n";
         }
         let config = world::head() + &backends + more + &orders + &letters;
-        let directory = world::directory();
-        world::configure(directory.path(), &config).expect("a configuration is written");
+
+        let directory = world::configured(&config);
         letters::add_plugin(directory.path());
         directory
     }
@@ -301,14 +304,8 @@ impl Site {
     pub async fn run(&self, directory: &Path, arguments: &[&str]) -> String {
         let mut command = gateway::command(directory);
         command.args(arguments).envs(self.environment());
-        let output = timeout(DEADLINE, command.output()).await;
-        let output = output.expect("it ends by itself").expect("the binary runs");
-        format!(
-            "{:?}\n{}{}",
-            output.status.code(),
-            String::from_utf8_lossy(&output.stdout),
-            String::from_utf8_lossy(&output.stderr)
-        )
+        let output = cli::run_within(DEADLINE, &mut command).await;
+        format!("{:?}\n{}", output.code, output.text())
     }
 
     /// Returns the state of an event's claim as `claims show` reports it, or `None` if there is no claim.

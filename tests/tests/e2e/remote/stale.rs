@@ -5,6 +5,8 @@
 use std::time::Duration;
 
 use hookgate_backends::proxy::{Fault, Moment, Plan};
+use hookgate_tests::poll::until;
+use hookgate_tests::provider::Connection;
 use rustix::process::Signal;
 
 use super::site::{Kind, Member, Proxies, Site, deliver};
@@ -61,14 +63,11 @@ async fn stopped_past_its_lease(kind: Kind, place: Place) {
         let (to, signed) = (stale.gateway.ingress, signed.clone());
         async move { deliver(to, &signed).await }
     });
-    world::until("the owner has stopped", async || {
-        stale.gateway.is_stopped().expect("the process is there")
-    })
-    .await;
+    stale.gateway.until_suspended().await;
     let stopped = Moment::now();
     // The other gateway tells the provider to retry until the lease expires.
     let taken = other.deliver_until_promised(&signed).await;
-    world::until("the claim is settled", async || {
+    until("the claim is settled", async || {
         site.state(other.directory.path(), "letters/l-1")
             .await
             .as_deref()
@@ -97,11 +96,11 @@ async fn stopped_past_its_lease(kind: Kind, place: Place) {
     );
     // The resumed gateway returns its own response until it has settled, and from then on the response that was settled
     // first.
-    world::until("the first settlement wins", async || {
+    until("the first settlement wins", async || {
         stale.deliver_until_promised(&signed).await.body == taken.body
     })
     .await;
-    assert!(stale.gateway.terminate().await.expect("an end").success());
+    stale.gateway.stop().await;
     // The failure message shows all clocks, because a clock jump that changed the lease's length is not a gateway bug.
     let sent = proxies.aws.fired();
     assert_eq!(
@@ -139,7 +138,7 @@ async fn killed_then_taken_over_after_the_window(kind: Kind) {
     let site = Site::new(kind).await;
     let mut killed = site.member(&site.direct(), "after-send=return").await;
     let signed = site.letter("l-1", "c-1");
-    let mut connection = hookgate_tests::provider::Connection::to(killed.gateway.ingress);
+    let mut connection = Connection::to(killed.gateway.ingress);
     assert!(
         connection.deliver(&signed).await.is_err(),
         "nobody is left to answer"
@@ -164,16 +163,9 @@ async fn stopped_for_longer_than_the_window(kind: Kind) {
     let (stale, proxies) = stopping(&site, Place::BeforeSend).await;
     let first = tokio::spawn({
         let (to, signed) = (stale.gateway.ingress, site.letter("l-1", "c-1"));
-        async move {
-            hookgate_tests::provider::Connection::to(to)
-                .deliver(&signed)
-                .await
-        }
+        async move { Connection::to(to).deliver(&signed).await }
     });
-    world::until("the owner has stopped", async || {
-        stale.gateway.is_stopped().expect("the process is there")
-    })
-    .await;
+    stale.gateway.until_suspended().await;
     let other = site.member(&site.direct(), "").await;
     let taken = other
         .deliver_until_promised(&site.letter("l-1", "c-1"))
@@ -189,7 +181,7 @@ async fn stopped_for_longer_than_the_window(kind: Kind) {
         .deliver_until_promised(&site.letter("l-1", "c-1"))
         .await;
     assert_eq!(again.body, taken.body, "{kind:?}");
-    assert!(stale.gateway.terminate().await.expect("an end").success());
+    stale.gateway.stop().await;
     assert_eq!(
         proxies.aws.fired(),
         [],

@@ -1,6 +1,8 @@
 //! Tests the full lifecycle of one event on remote backends: it is delivered, delivered again, inspected, forgotten by
 //! an operator, and sent once more.
 
+use hookgate_tests::poll::until;
+
 use super::site::{Kind, Site};
 
 async fn story(kind: Kind) {
@@ -24,7 +26,7 @@ async fn story(kind: Kind) {
         "{kind:?}"
     );
 
-    crate::world::until("the claim is settled", async || {
+    until("the claim is settled", async || {
         site.state(directory, "letters/l-1").await.as_deref() == Some("accepted")
     })
     .await;
@@ -39,7 +41,7 @@ async fn story(kind: Kind) {
     assert_eq!((second.status, second.duplicate), (202, false), "{kind:?}");
     let again = member.deliver(&site.letter("l-1", "c-1")).await;
     assert_eq!((again.status, &again.body), (200, &second.body), "{kind:?}");
-    assert!(member.gateway.terminate().await.expect("an end").success());
+    member.gateway.stop().await;
 
     let messages = site.messages().await;
     let told: Vec<_> = messages

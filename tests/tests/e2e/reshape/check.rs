@@ -4,7 +4,7 @@ use super::*;
 
 #[tokio::test]
 async fn mistakes_are_reported_before_any_event_arrives() {
-    let site = Site::new(&[]).await;
+    let site = AppSite::new(&[]).await;
     for (destination, route, expected) in [
         ("", "when = 'body.ref =='", "syntax"),
         ("", "when = 'body.a && body.b'", "use `and`"),
@@ -50,7 +50,7 @@ async fn mistakes_are_reported_before_any_event_arrives() {
 #[tokio::test]
 async fn a_call_that_always_fails_does_not_prevent_serving() {
     let template = "template.body = '[{{ body.n or event.typ.startswith() }}]'";
-    let site = Site::new(&[&routed("app", template, "")]).await;
+    let site = AppSite::new(&[&routed("app", template, "")]).await;
     let (succeeded, report) = site.try_run("check --offline").await;
     assert!(!succeeded, "{report}");
     assert_contains(&report, "did you mean `type`?");

@@ -10,16 +10,14 @@ async fn the_guide_turns_a_push_to_main_into_a_slack_message() {
     assert!(config.lines().count() <= 15, "{config}");
     let url = "url = \"env:SLACK_URL\"";
     let config = replaced(config, url, &format!("{url}\nallow_private = true"));
-    let site = Site::new(&[]).await;
+    let site = AppSite::new(&[]).await;
     let config = format!("{}{config}[history]\n", world::head());
-    fs::write(site.path().join("hookgate.toml"), config).unwrap();
+    site.write("hookgate.toml", config);
     let mut command = site.command("serve");
     command
         .env("GITHUB_SECRET", SECRET)
         .env("SLACK_URL", format!("{}slack/T0/B0", site.url()));
-    let gateway = Box::pin(Gateway::spawn(command, site.path()))
-        .await
-        .unwrap();
+    let gateway = Gateway::launch(command, site.path()).await;
 
     for (id, kind, branch) in [
         ("e1", "ping", "main"),
@@ -54,7 +52,7 @@ async fn the_guide_turns_a_push_to_main_into_a_slack_message() {
 async fn an_excluded_event_is_recorded_and_one_without_a_route_is_parked() {
     let some = routed("some", "", "source = 'events'\nwhen = 'body.n > 0'");
     let few = routed("few", "", "source = 'events'\nwhen = 'body.n > 1'");
-    let site = Site::new(&[HISTORY, &some, &few]).await;
+    let site = AppSite::new(&[HISTORY, &some, &few]).await;
     let gateway = site.serve().await;
     for n in 0..3 {
         send(&gateway, &format!("a{n}"), json!({ "n": n })).await;
@@ -66,7 +64,9 @@ async fn an_excluded_event_is_recorded_and_one_without_a_route_is_parked() {
         ("events_filtered_total{destination=\"some\"}", 1),
         ("events_filtered_total{destination=\"few\"}", 2),
     ] {
-        shows(&gateway, &format!("hookgate_worker_{metric}"), count).await;
+        gateway
+            .until_metric(&format!("hookgate_worker_{metric}"), count)
+            .await;
     }
     recorded(&site, "a0", "some", "filtered").await;
     recorded(&site, "a1", "few", "filtered").await;
@@ -75,16 +75,13 @@ async fn an_excluded_event_is_recorded_and_one_without_a_route_is_parked() {
     accept(&gateway, &sign::github("acme/github", SECRET, "g1", "{}")).await;
     site.prints("parked show --source acme/github", "no route")
         .await;
-    until("the queue is empty", async || {
-        gateway.events().await.unwrap().is_empty()
-    })
-    .await;
+    gateway.until_dequeued().await;
 }
 
 #[tokio::test]
 async fn a_failing_filter_parks_only_its_destination_until_it_is_fixed() {
     let picky = routed("picky", "", "when = 'body.n - 1 > 0'");
-    let site = Site::new(&[QUICK_RETRIES, &picky, &routed("all", "", "")]).await;
+    let site = AppSite::new(&[QUICK_RETRIES, &picky, &routed("all", "", "")]).await;
     let gateway = site.serve().await;
     for (id, n) in [("a1", json!("5")), ("a2", json!(0)), ("a3", json!(5))] {
         send(&gateway, id, json!({ "n": n })).await;
@@ -94,7 +91,7 @@ async fn a_failing_filter_parks_only_its_destination_until_it_is_fixed() {
         .await;
     assert!(requests(&site, "picky").is_empty());
 
-    edit(&site, "body.n - 1", "(body.n | int) - 1");
+    site.edit("body.n - 1", "(body.n | int) - 1");
     reload(&gateway).await;
     site.run("parked retry --all").await;
     assert_eq!(ids(&received(&site, "picky", 2).await), ["a1", "a3"]);
@@ -106,20 +103,16 @@ async fn a_retry_moves_a_waiting_event_to_a_destination_that_filtered_it() {
     let down = MockServer::with_status(503).await.unwrap();
     let old = served_by(&down, &routed("old", "", ""));
     let new = routed("new", "", "when = 'body.urgent'");
-    let site = Site::new(&[QUICK_RETRIES, HISTORY, &old, &new]).await;
+    let site = AppSite::new(&[QUICK_RETRIES, HISTORY, &old, &new]).await;
     let gateway = site.serve().await;
     send(&gateway, "a1", json!({})).await;
     recorded(&site, "a1", "new", "filtered").await;
-    shows(
-        &gateway,
-        "hookgate_worker_backlog_events{destination=\"old\"}",
-        1,
-    )
-    .await;
+    gateway
+        .until_metric("hookgate_worker_backlog_events{destination=\"old\"}", 1)
+        .await;
 
     // Every destination needs a route.
-    edit(
-        &site,
+    site.edit(
         "to = ['old']",
         "to = ['new']\n[[routes]]\nsource = 'github'\nto = ['old']",
     );
@@ -137,7 +130,7 @@ async fn a_replay_renders_the_original_and_is_filtered_unless_it_names_a_destina
         "template.body = '[{{ body.n }}]'",
         "when = 'body.n > 1'",
     );
-    let site = Site::new(&[HISTORY, &app]).await;
+    let site = AppSite::new(&[HISTORY, &app]).await;
     let gateway = site.serve().await;
     send(&gateway, "a1", json!({ "n": 1 })).await;
     send(&gateway, "a2", json!({ "n": 2 })).await;
@@ -158,7 +151,7 @@ async fn large_events_arrive_once_and_only_an_operator_moves_them_after_filters_
     let (server, status) = switchable(200).await;
     let old = served_by(&server, &routed("old", "", "when = 'body.n == 1'"));
     let new = routed("new", "", "when = 'body.n == 2'");
-    let site = Site::new(&[
+    let site = AppSite::new(&[
         "payloads = {}\nqueue.max_message = '32KiB'",
         QUICK_RETRIES,
         HISTORY,
@@ -178,7 +171,7 @@ async fn large_events_arrive_once_and_only_an_operator_moves_them_after_filters_
     site.run("destinations pause old").await;
     send(&gateway, "a5", large(2)).await;
     received(&site, "new", 3).await;
-    edit(&site, "body.n == 1", "1 == body.n");
+    site.edit("body.n == 1", "1 == body.n");
     reload(&gateway).await;
     site.run("destinations resume old").await;
     recorded(&site, "a5", "old", "filtered").await;
@@ -186,8 +179,8 @@ async fn large_events_arrive_once_and_only_an_operator_moves_them_after_filters_
     status.store(503, Ordering::SeqCst);
     send(&gateway, "a6", large(1)).await;
     recorded(&site, "a6", "new", "filtered").await;
-    edit(&site, "1 == body.n", "body.n == 3");
-    edit(&site, "body.n == 2", "body.n < 3");
+    site.edit("1 == body.n", "body.n == 3");
+    site.edit("body.n == 2", "body.n < 3");
     reload(&gateway).await;
     parked(&site, "a6", "the filters of several").await;
     assert_eq!(ids(&requests(&site, "new")), ["a2", "a4", "a5"]);
@@ -199,7 +192,7 @@ async fn large_events_arrive_once_and_only_an_operator_moves_them_after_filters_
 async fn swapping_filters_neither_moves_waiting_events_nor_delays_new_ones() {
     let old = routed("old", "", "when = 'body.n == 1'");
     let new = routed("new", "", "when = 'body.n == 2'");
-    let site = Site::new(&[&old, &new]).await;
+    let site = AppSite::new(&[&old, &new]).await;
     let gateway = site.serve().await;
     site.run("destinations pause old").await;
     for (id, n) in [("a1", 1), ("a2", 1), ("a3", 2)] {
@@ -207,8 +200,8 @@ async fn swapping_filters_neither_moves_waiting_events_nor_delays_new_ones() {
     }
     received(&site, "new", 1).await;
 
-    edit(&site, "body.n == 1", "body.n != 1");
-    edit(&site, "body.n == 2", "body.n != 2");
+    site.edit("body.n == 1", "body.n != 1");
+    site.edit("body.n == 2", "body.n != 2");
     reload(&gateway).await;
     for (id, n) in [("a4", 2), ("a5", 1)] {
         send(&gateway, id, json!({ "n": n })).await;

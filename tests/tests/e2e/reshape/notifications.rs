@@ -17,7 +17,7 @@ const SUBSCRIBE: &str = "type = 'hookgate.*'";
 const IMPATIENT: &str = "notify_after = '1s'\nbreaker_failures = 2\nbreaker_rest = '300ms'";
 
 /// Waits for `count` notifications, and asserts that no other follows within `notify_after` and one check for incidents.
-async fn exactly(site: &Site, name: &str, count: usize) -> Vec<Value> {
+async fn exactly(site: &AppSite, name: &str, count: usize) -> Vec<Value> {
     let expected = received(site, name, count).await;
     let more = tokio::time::timeout(Duration::from_secs(3), received(site, name, count + 1)).await;
     assert!(more.is_err(), "{:?}", bodies(&requests(site, name)));
@@ -42,7 +42,7 @@ async fn the_guide_triggers_and_resolves_one_pagerduty_alert_across_a_restart() 
     );
     let pager = replaced(&pager, "env:PAGERDUTY_KEY", "env:SECRET");
     let app = served_by(&server, &routed("app", IMPATIENT, ""));
-    let site = Site::new(&[QUICK_RETRIES, &pager, &app]).await;
+    let site = AppSite::new(&[QUICK_RETRIES, &pager, &app]).await;
     let gateway = site.serve().await;
     send(&gateway, "a1", json!({})).await;
     received(&site, "pager", 1).await;
@@ -66,10 +66,7 @@ async fn the_guide_triggers_and_resolves_one_pagerduty_alert_across_a_restart() 
 async fn has_failed(worker: &Worker) -> bool {
     const FAILURES: &str =
         "hookgate_worker_attempts_total{destination=\"app\",result=\"transient\"} ";
-    let (_, page) = hookgate::http::client::get(worker.admin, "/metrics")
-        .await
-        .unwrap();
-    let page = String::from_utf8_lossy(&page);
+    let page = worker.page("/metrics").await;
     page.lines()
         .filter_map(|line| line.strip_prefix(FAILURES))
         .any(|count| count != "0")
@@ -80,7 +77,7 @@ async fn two_workers_notify_once(parking: &str, account: &str) {
     let (server, response) = switchable(503).await;
     let app = served_by(&server, &routed("app", IMPATIENT, ""));
     let ops = routed("ops", "", SUBSCRIBE);
-    let site = Site::new(&[
+    let site = AppSite::new(&[
         QUICK_RETRIES,
         LISTEN,
         "worker.admin_listen = '127.0.0.1:0'",
@@ -96,9 +93,7 @@ async fn two_workers_notify_once(parking: &str, account: &str) {
     };
     let migrated = command("migrate").output().await.unwrap();
     assert!(migrated.status.success(), "{migrated:?}");
-    let gateway = Box::pin(Gateway::spawn(command("serve --role gateway"), site.path()))
-        .await
-        .unwrap();
+    let gateway = Gateway::launch(command("serve --role gateway"), site.path()).await;
     let start = || Box::pin(Worker::spawn(command("serve --role worker"), site.path()));
     let workers = [start().await.unwrap(), start().await.unwrap()];
 
@@ -161,7 +156,7 @@ fn owned_by(tenant: &str, sections: &str) -> String {
 async fn notifications_reach_only_their_subscribers_and_cause_no_others() {
     let rejecting = MockServer::with_status(422).await.unwrap();
     let down = MockServer::with_status(503).await.unwrap();
-    let site = Site::new(&[
+    let site = AppSite::new(&[
         QUICK_RETRIES,
         &world::orders("beta", "orders", "SECRET"),
         &owned_by("acme", &served_by(&rejecting, &routed("app", "", ""))),

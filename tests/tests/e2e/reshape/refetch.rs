@@ -7,13 +7,13 @@ use super::*;
 const GUIDE: &str = include_str!("../../../../docs/guides/filters.md");
 
 /// Returns a site whose destination `app` fetches `/ID` from `api`.
-async fn fetching_from(api: &MockServer, more: &str) -> Site {
+async fn fetching_from(api: &MockServer, more: &str) -> AppSite {
     let refetch = format!(
         "[destinations.app.refetch]\nurl = 'http://{}/{{{{ event.id }}}}'\nallow_private = true\n\
          breaker_rest = '200ms'\n{more}",
         api.address
     );
-    Site::new(&[QUICK_RETRIES, &routed("app", &refetch, "")]).await
+    AppSite::new(&[QUICK_RETRIES, &routed("app", &refetch, "")]).await
 }
 
 #[tokio::test]
@@ -28,14 +28,12 @@ async fn the_guide_replaces_a_thin_event_of_stripe_with_the_full_event() {
         "app",
     );
     let local = format!("allow_private = true\nurl = \"http://{}", stripe.address);
-    let site = Site::new(&[&replaced(&config, "url = \"https://api.stripe.com", &local)]).await;
+    let site = AppSite::new(&[&replaced(&config, "url = \"https://api.stripe.com", &local)]).await;
     let mut command = site.command("serve");
     command
         .env("STRIPE_SECRET", SECRET)
         .env("STRIPE_AUTHORIZATION", "Bearer the-key-of-the-tests");
-    let gateway = Box::pin(Gateway::spawn(command, site.path()))
-        .await
-        .unwrap();
+    let gateway = Gateway::launch(command, site.path()).await;
     let thin = blocks(GUIDE, "json")[2];
     accept(
         &gateway,
@@ -75,12 +73,12 @@ async fn timeouts_open_the_breaker_of_the_refetch_and_events_wait() {
     let gateway = site.serve().await;
     send(&gateway, "a1", json!({ "n": 1 })).await;
     send(&gateway, "a2", json!({ "n": 2 })).await;
-    shows(&gateway, OPEN, 1).await;
+    gateway.until_metric(OPEN, 1).await;
     assert!(requests(&site, "app").is_empty());
 
     responds.store(true, Ordering::SeqCst);
     assert_eq!(ids(&received(&site, "app", 2).await), ["a1", "a2"]);
-    shows(&gateway, OPEN, 0).await;
+    gateway.until_metric(OPEN, 0).await;
 }
 
 #[tokio::test]
@@ -95,7 +93,7 @@ async fn a_missing_resource_is_retried_and_a_gone_or_large_one_parks_at_once() {
     });
     let api = api.await.unwrap();
     let site = fetching_from(&api, "max_body = '4KiB'").await;
-    edit(&site, "retry = {", "retry = { attempts = 3,");
+    site.edit("retry = {", "retry = { attempts = 3,");
     let gateway = site.serve().await;
     for (id, attempts) in [("missing", 3), ("gone", 1), ("large", 1)] {
         let before = api.requests().len();
@@ -118,7 +116,7 @@ async fn an_error_that_quotes_the_request_is_stored_without_its_credentials() {
     });
     let api = api.await.unwrap();
     let site = fetching_from(&api, "secret_headers.x-key = 'env:SECRET'").await;
-    edit(&site, "event.id }}", "event.id }}?key=0123456789abcdef");
+    site.edit("event.id }}", "event.id }}?key=0123456789abcdef");
     let gateway = site.serve().await;
     send(&gateway, "a1", json!({})).await;
     parked(&site, "a1", "/a1?key=*** with ***").await;

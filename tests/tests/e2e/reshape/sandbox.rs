@@ -30,23 +30,14 @@ const HOSTILE: [(&str, &str); 4] = [
 
 /// Sends a request such as `GET tenants`, expects success, and returns the body.
 async fn call(gateway: &Gateway, token: &str, line: &str, body: Value) -> Value {
-    let (method, path) = line.split_once(' ').unwrap();
-    let request = Signed {
-        method: method.into(),
-        target: format!("/api/v1/{path}"),
-        headers: vec![("authorization".into(), format!("Bearer {token}"))],
-        body: body.to_string().into(),
-    };
-    let answer = Connection::to(gateway.api.unwrap())
-        .deliver(&request)
-        .await
-        .unwrap();
+    let request = Signed::api(token, line, body.to_string());
+    let answer = Connection::to(gateway.api.unwrap()).send(&request).await;
     assert!(answer.is_promise(), "{line}: {answer:?}");
     serde_json::from_slice(&answer.body).unwrap()
 }
 
 /// Creates a tenant with a destination for each template. It gets the orders whose customer is its name.
-async fn onboard(site: &Site, gateway: &Gateway, tenant: &str, templates: &[(&str, &str)]) {
+async fn onboard(site: &AppSite, gateway: &Gateway, tenant: &str, templates: &[(&str, &str)]) {
     let put = format!("PUT tenants/{tenant}");
     call(gateway, ADMIN, &put, json!({})).await;
     let token = json!({ "name": tenant, "role": "tenant", "tenant": tenant });
@@ -74,13 +65,9 @@ async fn onboard(site: &Site, gateway: &Gateway, tenant: &str, templates: &[(&st
 
 #[tokio::test]
 async fn a_tenants_hostile_templates_park_its_events_while_another_tenant_is_served() {
-    let site = Site::new(&[API, HISTORY]).await;
-    fs::write(
-        site.path().join("encryption.key"),
-        "the first encryption key of the tests",
-    )
-    .unwrap();
-    fs::write(site.path().join("admin.key"), ADMIN).unwrap();
+    let site = AppSite::new(&[API, HISTORY]).await;
+    site.write("encryption.key", "the first encryption key of the tests");
+    site.write("admin.key", ADMIN);
     let gateway = site.serve().await;
     let greeting =
         r#"{"text": "{{ event.tenant }} has {{ body.id }}", "note": {{ headers.x_note }}}"#;

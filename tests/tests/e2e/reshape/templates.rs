@@ -16,7 +16,7 @@ async fn large_form_and_gzip_bodies_are_filtered_and_rendered() {
         "template.body = '[{{ body.value }}]'",
         "when = \"body.keep == 'yes'\"",
     );
-    let site = Site::new(&[
+    let site = AppSite::new(&[
         "payloads.directory = 'payloads'\nqueue.max_message = '32KiB'",
         &app,
     ])
@@ -50,10 +50,9 @@ async fn large_form_and_gzip_bodies_are_filtered_and_rendered() {
         assert_contains(&request.header("content-type"), "application/json");
         assert_eq!(request.header("content-encoding"), "");
     }
-    assert_eq!(
-        gateway.metric("hookgate_large_events_total").await.unwrap(),
-        2
-    );
+    gateway
+        .assert_metric("hookgate_large_events_total", 2)
+        .await;
 }
 
 #[tokio::test]
@@ -62,7 +61,7 @@ async fn event_text_cannot_inject_into_json_headers_or_the_path() {
 template.body = '{"value": {{ body.text }}, "text": "Hi {{ body.text | safe }}"}'
 template.path = '/items/{{ body.path }}?q={{ body.path }}'
 template.headers.x-note = '{{ body.note }}'"#;
-    let site = Site::new(&[&routed("app", TEMPLATE, "")]).await;
+    let site = AppSite::new(&[&routed("app", TEMPLATE, "")]).await;
     let gateway = site.serve().await;
     let (text, path) = (
         "\", \"admin\": true, \"x\": \"\\\n{{ 7 * 7 }}",

@@ -1,5 +1,8 @@
 //! Tests the built-in transforms, and the path from `plugin new --transform` to a live reload.
 
+use hookgate_tests::cli;
+use hookgate_tests::poll::until;
+
 use super::*;
 
 const GUIDE: &str = include_str!("../../../../docs/guides/filters.md");
@@ -11,7 +14,7 @@ async fn redact_replaces_the_guides_fields_and_parks_a_body_that_it_cannot_read(
         "https://analytics.example.com/events",
         "app",
     );
-    let site = Site::new(&[HISTORY, &config]).await;
+    let site = AppSite::new(&[HISTORY, &config]).await;
     let gateway = site.serve().await;
     let body = |text: &str| json!({ "user": { "Email": text }, "data": [{ "card": text }], "card": "kept" });
     send(&gateway, "a1", body("confidential")).await;
@@ -33,7 +36,7 @@ async fn redact_replaces_the_guides_fields_and_parks_a_body_that_it_cannot_read(
     parked(&site, "a2", "the transform failed:").await;
     assert_eq!(requests(&site, "app").len(), 1);
 
-    fs::write(site.path().join("example.json"), blocks(GUIDE, "json")[1]).unwrap();
+    site.write("example.json", blocks(GUIDE, "json")[1]);
     site.run("plugin test redact --examples example.json").await;
 }
 
@@ -58,7 +61,7 @@ async fn split_resumes_at_the_failed_item_after_a_retry_a_kill_and_parking() {
         "https://app.example.com/events",
         "app",
     );
-    let site = Site::new(&[QUICK_RETRIES, HISTORY, &served_by(&server, &config)]).await;
+    let site = AppSite::new(&[QUICK_RETRIES, HISTORY, &served_by(&server, &config)]).await;
     let gateway = site.serve().await;
     let items = ["i0", "i1", "i2", "i3"].map(|id| json!({ "id": id, "kind": "opened" }));
     send(&gateway, "a1", json!({ "events": items })).await;
@@ -90,16 +93,13 @@ async fn split_resumes_at_the_failed_item_after_a_retry_a_kill_and_parking() {
 
 #[tokio::test]
 async fn a_crash_after_the_last_item_repeats_only_that_item() {
-    let site = Site::new(&[QUICK_RETRIES, &routed("app", "transform = 'split'", "")]).await;
+    let site = AppSite::new(&[QUICK_RETRIES, &routed("app", "transform = 'split'", "")]).await;
     let mut gateway = site.serve_with("after-drain=return").await;
     site.run("destinations pause app").await;
     send(&gateway, "a1", json!([0, 1, 2])).await;
-    shows(
-        &gateway,
-        "hookgate_worker_backlog_events{destination=\"app\"}",
-        1,
-    )
-    .await;
+    gateway
+        .until_metric("hookgate_worker_backlog_events{destination=\"app\"}", 1)
+        .await;
     // The gateway may be killed before it responds.
     site.try_run("destinations resume app").await;
     gateway.ended().await.unwrap();
@@ -121,7 +121,7 @@ async fn each_item_has_its_own_attempts() {
     });
     let server = server.await.unwrap();
     let app = served_by(&server, &routed("app", "transform = 'split'", ""));
-    let site = Site::new(&["retry = { attempts = 2, first = '10ms' }", HISTORY, &app]).await;
+    let site = AppSite::new(&["retry = { attempts = 2, first = '10ms' }", HISTORY, &app]).await;
     let gateway = site.serve().await;
     send(&gateway, "a1", json!([0, 1, 2])).await;
     recorded(&site, "a1", "app", "delivered").await;
@@ -129,19 +129,18 @@ async fn each_item_has_its_own_attempts() {
 }
 
 /// Runs a `hookgate` command of the guide. Builds share their dependencies with the other tests.
-async fn run_line(site: &Site, line: &str) {
+async fn run_line(site: &AppSite, line: &str) {
     let mut command = site.command(line.strip_prefix("hookgate ").unwrap());
     command.env("CARGO_TARGET_DIR", world::PLUGIN_CRATES);
-    let output = command.output().await.unwrap();
-    assert!(output.status.success(), "{line}: {output:?}");
+    cli::expect(&mut command, 0).await;
 }
 
 #[tokio::test]
 async fn a_new_transform_is_built_tested_reloaded_and_limited() {
     // It splits an array, unless the event's id names a way to exceed a limit.
     const HOSTILE: &str = include_str!("hostile.rs.txt");
-    let site = Site::new(&[&routed("app", "transform = 'transforms/tidy.wasm'", "")]).await;
-    edit(&site, "plugins.watch = '0s'", "plugins.watch = '200ms'");
+    let site = AppSite::new(&[&routed("app", "transform = 'transforms/tidy.wasm'", "")]).await;
+    site.edit("plugins.watch = '0s'", "plugins.watch = '200ms'");
     let lines: Vec<_> = blocks(GUIDE, "sh")[0].lines().collect();
     for line in &lines {
         run_line(&site, line).await;
@@ -150,7 +149,7 @@ async fn a_new_transform_is_built_tested_reloaded_and_limited() {
     send(&gateway, "a1", json!({ "n": 1 })).await;
     received(&site, "app", 1).await;
 
-    fs::write(site.path().join("tidy/src/lib.rs"), HOSTILE).unwrap();
+    site.write("tidy/src/lib.rs", HOSTILE);
     run_line(&site, lines[1]).await;
     until_within(PATIENCE, "the new build is loaded", async || {
         gateway
@@ -173,7 +172,7 @@ async fn a_new_transform_is_built_tested_reloaded_and_limited() {
         parked(&site, id, error).await;
     }
 
-    fs::write(site.path().join("transforms/tidy.wasm"), "not a component").unwrap();
+    site.write("transforms/tidy.wasm", "not a component");
     until("the broken file is rejected", async || {
         gateway
             .metric("hookgate_reloads_total{result=\"refused\"}")

@@ -16,10 +16,10 @@ mod unmatched;
 
 use std::net::SocketAddr;
 
+use hookgate_tests::assert::assert_contains;
 use hookgate_tests::provider::Signed;
 use serde_json::json;
 
-use super::history::status_of;
 use super::*;
 
 const ADMIN: &str = "the-admin-token-of-the-tests";
@@ -28,8 +28,8 @@ const ADMIN: &str = "the-admin-token-of-the-tests";
 const API: &str = "[api]\nlisten = '127.0.0.1:0'\nadmin_token = 'file:admin.key'\nencryption_keys = ['file:encryption.key']\n";
 
 /// Creates a site whose file starts with [`API`].
-fn site_with(sections: &str) -> Site {
-    let site = Site::new(&format!("{API}{sections}"));
+fn site_with(sections: &str) -> SingleSite {
+    let site = SingleSite::new(&format!("{API}{sections}"));
     site.write("admin.key", ADMIN);
     site.write("encryption.key", "the first encryption key of the tests");
     site
@@ -65,14 +65,8 @@ impl Client {
 
     /// Like [`Self::expect`], with any token and any body.
     async fn send(self, token: &str, line: &str, body: Vec<u8>, status: u16) -> Value {
-        let (method, path) = line.split_once(' ').unwrap();
-        let request = Signed {
-            method: method.into(),
-            target: format!("/api/v1/{path}"),
-            headers: vec![("authorization".into(), format!("Bearer {token}"))],
-            body: body.into(),
-        };
-        let answer = Connection::to(self.0).deliver(&request).await.unwrap();
+        let request = Signed::api(token, line, body);
+        let answer = Connection::to(self.0).send(&request).await;
         let body = serde_json::from_slice(&answer.body).unwrap_or_default();
         assert_eq!(answer.status, status, "{line}: {body}");
         body
@@ -120,7 +114,9 @@ fn destination(application: &Application) -> Value {
 
 /// Sends an order, and returns the status.
 async fn status(gateway: &Gateway, source: &str, secret: &str, id: &str) -> u16 {
-    status_of(gateway, &world::order(source, secret, id, &id[..1], "")).await
+    gateway
+        .status_of(&world::order(source, secret, id, &id[..1], ""))
+        .await
 }
 
 #[tokio::test]
@@ -170,18 +166,21 @@ async fn a_tenant_is_onboarded_changed_and_kept_across_a_crash() {
         second.mock.latest().unwrap().0["x-key"],
         "the key of the application"
     );
-    assert_contains(&site.run("status", 0).await, "acme/orders");
-    assert_contains(
-        &site.run("backup copy", 0).await,
+    site.expect("status", 0, "acme/orders").await;
+    site.expect(
+        "backup copy",
+        0,
         "control: 1 tenant, without the encryption keys",
-    );
+    )
+    .await;
 
     Client::of(&gateway)
         .expect("DELETE tenants/acme/sources/orders", json!({}), 204)
         .await;
     assert_eq!(status(&gateway, "acme/orders", SECRET, "a5").await, 404);
     assert!(
-        !page(&gateway, "/metrics")
+        !gateway
+            .page("/metrics")
             .await
             .contains("hookgate_deliveries_total{tenant=\"acme\"")
     );
@@ -321,5 +320,5 @@ async fn the_catalogue_has_enough_to_create_a_source_and_limits_apply() {
         .await;
     client.create("acme/sources/orders", orders()).await;
     assert_eq!(status(&gateway, "acme/orders", SECRET, "a2").await, 429);
-    assert_eq!(gateway.events().await.unwrap().len(), 1);
+    assert_eq!(gateway.queued().await.len(), 1);
 }

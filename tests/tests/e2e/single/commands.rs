@@ -1,6 +1,7 @@
 //! Tests the worker's commands and admin endpoints in the `hookgate` program.
 
 use hookgate_backends::postgres::Postgres;
+use hookgate_tests::assert::assert_contains;
 use hookgate_tests::worker;
 use serde_json::json;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -16,7 +17,7 @@ async fn status_shows_sources_queue_destinations_and_parked_keys() {
     let others: String = (0..20)
         .map(|n| application.tenant(&format!("t{n}"), ""))
         .collect();
-    let site = Site::new(&(application.tenant("acme", "") + &others));
+    let site = SingleSite::new(&(application.tenant("acme", "") + &others));
     let gateway = site.serve().await;
     for id in ["a1", "a2"] {
         send(&gateway, "acme", id).await;
@@ -25,7 +26,7 @@ async fn status_shows_sources_queue_destinations_and_parked_keys() {
     send(&gateway, "acme", "b1").await;
     emptied(&gateway).await;
     send(&gateway, "t19", "c1").await;
-    dequeued(&gateway).await;
+    gateway.until_dequeued().await;
     until("the totals are read", async || {
         site.json("status").await["worker"]["parked"]["events"] == 2
     })
@@ -71,7 +72,7 @@ async fn status_shows_sources_queue_destinations_and_parked_keys() {
         assert_contains(&screen, part);
     }
 
-    let metrics = page(&gateway, "/metrics").await;
+    let metrics = gateway.page("/metrics").await;
     assert_contains(&metrics, "hookgate_queue_");
     assert_contains(
         &metrics,
@@ -95,42 +96,35 @@ async fn status_shows_sources_queue_destinations_and_parked_keys() {
 async fn parked_events_are_managed_while_serving_and_after_a_stop() {
     let application = Application::start().await;
     application.mock.refuse("/acme/orders a1", 422);
-    let site = Site::new(&application.tenant("acme", ""));
+    let site = SingleSite::new(&application.tenant("acme", ""));
     let gateway = site.serve().await;
     for id in ["a1", "a2", "a3"] {
         send(&gateway, "acme", id).await;
     }
     emptied(&gateway).await;
     site.logs("(`hookgate parked show`)").await;
-    assert_contains(
-        &site.run("parked replay --all", 1).await,
-        "`hookgate parked show`",
-    );
+    site.expect("parked replay --all", 1, "`hookgate parked show`")
+        .await;
     site.configure(&format!(
         "[parking]\npath = 'new'\n{}",
         application.tenant("acme", "")
     ));
-    assert_contains(
-        &site.run("parked list", 78).await,
-        "there is no parking store in new",
-    );
+    site.expect("parked list", 78, "there is no parking store in new")
+        .await;
     site.configure(&application.tenant("acme", ""));
-    assert!(gateway.terminate().await.unwrap().success());
+    gateway.stop().await;
 
-    assert_contains(&site.run("parked show", 0).await, "acme/app");
-    assert_contains(
-        &site.run("parked replay --all", 1).await,
-        "no worker is running here",
-    );
+    site.expect("parked show", 0, "acme/app").await;
+    site.expect("parked replay --all", 1, "no worker is running here")
+        .await;
     site.run("parked skip --key acme.orders.a", 0).await;
     let _gateway = site.serve().await;
     application.receives(&["acme a2", "acme a3"]).await;
-    assert_contains(&site.run("parked audit", 0).await, "skip");
-    assert_contains(&site.run("destinations test acme/app", 0).await, "ok: 200");
-    assert_contains(
-        &site.run("destinations test acme/ap", 1).await,
-        "did you mean `acme/app`?",
-    );
+    site.expect("parked audit", 0, "skip").await;
+    site.expect("destinations test acme/app", 0, "ok: 200")
+        .await;
+    site.expect("destinations test acme/ap", 1, "did you mean `acme/app`?")
+        .await;
     assert_eq!(
         site.run("destinations resume acme/app", 0).await,
         "acme/app  active\n"
@@ -140,11 +134,11 @@ async fn parked_events_are_managed_while_serving_and_after_a_stop() {
 #[tokio::test]
 async fn a_new_parking_store_for_a_queue_that_was_consumed_before_is_a_warning() {
     let tenant = Application::start().await.tenant("acme", "");
-    let site = Site::new(&tenant);
+    let site = SingleSite::new(&tenant);
     for (parking, is_warned) in [("parking", false), ("parking", false), ("other", true)] {
         site.configure(&format!("[parking]\npath = '{parking}'\n{tenant}"));
         if is_warned {
-            assert_contains(&site.run("serve", 1).await, "is missing or empty");
+            site.expect("serve", 1, "is missing or empty").await;
             site.run("stores accept-loss parking", 0).await;
         }
         let gateway = site.serve().await;
@@ -162,7 +156,7 @@ async fn a_new_parking_store_for_a_queue_that_was_consumed_before_is_a_warning()
 
 #[tokio::test]
 async fn the_workers_endpoints_need_the_token_and_reject_web_pages() {
-    let mut site = Site::new("");
+    let mut site = SingleSite::new("");
     site.head = site
         .head
         .replace("[admin]\n", "[admin]\ntoken = 'file:admin.key'\n");
@@ -207,7 +201,7 @@ async fn the_workers_endpoints_need_the_token_and_reject_web_pages() {
 #[tokio::test]
 async fn a_second_worker_on_the_same_parking_store_is_rejected_with_the_reason() {
     let application = Application::start().await;
-    let site = Site::new(&application.tenant("acme", ""));
+    let site = SingleSite::new(&application.tenant("acme", ""));
     let _gateway = site.serve().await;
     let reason = "parking.redb is open in another process\nhint: stop the other worker";
 
@@ -227,13 +221,13 @@ async fn a_second_worker_on_the_same_parking_store_is_rejected_with_the_reason()
             application.tenant("acme", "")
         ),
     );
-    assert_contains(&site.run("serve --config second.toml", 1).await, reason);
+    site.expect("serve --config second.toml", 1, reason).await;
 }
 
 #[tokio::test]
 async fn migrate_prepares_a_database_for_a_tenants_destination_and_for_parking() {
     let database = Postgres::shared().database().await.unwrap();
-    let site = Site::new(&format!(
+    let site = SingleSite::new(&format!(
         "[databases.main]\nurl = '{}'\n[parking]\ndatabase = 'main'\n{}\
          [tenants.acme.destinations.inbox]\ndatabase = 'main'\n[[tenants.acme.routes]]\nto = ['inbox']\n",
         database.url,
@@ -242,8 +236,9 @@ async fn migrate_prepares_a_database_for_a_tenants_destination_and_for_parking()
     let report = site.run("check", 78).await;
     assert_contains(&report, "tenants.acme.destinations.inbox.database: ");
     assert_contains(&report, "run `hookgate migrate`");
-    assert_contains(&site.run("migrate", 0).await, "main: the schema `hookgate`");
-    assert_contains(&site.run("check", 0).await, "no problems");
+    site.expect("migrate", 0, "main: the schema `hookgate`")
+        .await;
+    site.expect("check", 0, "no problems").await;
 
     let gateway = site.serve().await;
     send(&gateway, "acme", "a1").await;
@@ -254,7 +249,7 @@ async fn migrate_prepares_a_database_for_a_tenants_destination_and_for_parking()
             .await,
         "acme/inbox"
     );
-    assert_contains(&site.run("parked list", 0).await, "0 keys");
+    site.expect("parked list", 0, "0 keys").await;
 }
 
 #[tokio::test]
@@ -265,7 +260,7 @@ async fn idle_database_destinations_hold_no_connections() {
             "[tenants.t{n}]\ndestinations.inbox.database = 'main'\nroutes = [{{ to = ['inbox'] }}]\n"
         )
     };
-    let site = Site::new(&format!(
+    let site = SingleSite::new(&format!(
         "[databases.main]\nurl = '{}'\n{}",
         database.url,
         (0..20).map(tenant).collect::<String>()

@@ -5,6 +5,7 @@ use std::fs;
 use hookgate::providers::registry::Registry;
 use hookgate_plugin_host::Manifest;
 use hookgate_plugin_host::manifest::SecretKind;
+use hookgate_tests::assert::assert_contains;
 
 use super::*;
 
@@ -57,7 +58,7 @@ async fn init_names_the_url_and_the_secret_and_its_route_belongs_to_the_tenant()
         "tenants.other.sources.orders: no route matches this source",
     );
 
-    let gateway = Gateway::start(at, &ENVIRONMENT).await.unwrap();
+    let gateway = Gateway::serve(at, &ENVIRONMENT).await;
     send(&gateway, "other", "a1").await;
     run(at, "send shop/stripe", 0).await;
     emptied(&gateway).await;

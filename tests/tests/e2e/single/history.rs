@@ -5,7 +5,9 @@ mod outages;
 use std::process::Stdio;
 
 use hookgate_backends::postgres::Postgres;
+use hookgate_tests::assert::assert_contains;
 use hookgate_tests::http_server::MockServer;
+use hookgate_tests::poll::DEADLINE;
 use hookgate_tests::provider::Signed;
 use hookgate_tests::sign;
 use hookgate_tests::worker::Worker;
@@ -19,15 +21,7 @@ pub(super) fn in_postgres(url: &str) -> String {
     format!("[history]\ndatabase = 'main'\n[databases.main]\nurl = '{url}'\n")
 }
 
-pub(super) async fn status_of(gateway: &Gateway, request: &Signed) -> u16 {
-    Connection::to(gateway.ingress)
-        .deliver(request)
-        .await
-        .unwrap()
-        .status
-}
-
-impl Site {
+impl SingleSite {
     async fn found(&self, filter: &str) -> Vec<String> {
         let page = self.json(format!("history search {filter}").trim()).await;
         page["events"]
@@ -68,15 +62,13 @@ impl Site {
 }
 
 /// Waits until the store keeps up again, and asserts that a search warns of a gap.
-async fn recovers_with_a_gap(site: &Site, gateway: &Gateway) {
+async fn recovers_with_a_gap(site: &SingleSite, gateway: &Gateway) {
     until("the store keeps up", async || {
         gateway.metric("hookgate_history_behind").await.unwrap() == 0
     })
     .await;
-    assert_contains(
-        &site.run("history search", 0).await,
-        "warning: the history has a gap from",
-    );
+    site.expect("history search", 0, "warning: the history has a gap from")
+        .await;
 }
 
 #[tokio::test]
@@ -92,7 +84,7 @@ async fn a_timeline_follows_an_event_through_parking_and_survives_a_kill() {
         let tenant = application
             .tenant("acme", "")
             .replace("options.id", "search = ['/customer']\noptions.id");
-        let site = Site::new(&(tenant + &history));
+        let site = SingleSite::new(&(tenant + &history));
         assert!(!site.run("check", 0).await.contains("history"));
         if history != SQLITE {
             assert_eq!(site.run("migrate", 0).await, "");
@@ -104,14 +96,9 @@ async fn a_timeline_follows_an_event_through_parking_and_survives_a_kill() {
         site.finds("--state parked", &["a1", "b1"]).await;
         site.finds("--state waiting --destination acme/app", &["a2"])
             .await;
-        assert_eq!(
-            status_of(
-                &gateway,
-                &world::order("acme/orders", SECRET, "a1", "a", "")
-            )
-            .await,
-            200
-        );
+        gateway
+            .assert_status(&world::order("acme/orders", SECRET, "a1", "a", ""), 200)
+            .await;
         assert_eq!(site.found("--field /customer=a").await, ["a1", "a2"]);
         assert_eq!(
             site.found("--key acme.orders.b --since 1h --tenant ACME")
@@ -123,7 +110,7 @@ async fn a_timeline_follows_an_event_through_parking_and_survives_a_kill() {
         site.run("parked replay --key acme.orders.a", 0).await;
         site.finds("--state delivered", &["a1", "a2", "c1"]).await;
         send(&gateway, "acme", "d1").await;
-        dequeued(&gateway).await;
+        gateway.until_dequeued().await;
         gateway.kill().await.unwrap();
         assert_eq!(
             site.outline("a1").await,
@@ -147,19 +134,21 @@ async fn a_timeline_follows_an_event_through_parking_and_survives_a_kill() {
         site.run("parked drop --all --who operator --reason obsolete", 0)
             .await;
         assert_eq!(site.found("--state dropped").await, ["b1"]);
-        assert_contains(
-            &site.run("history show b1", 0).await,
-            "removed by operator: obsolete",
-        );
+        site.expect("history show b1", 0, "removed by operator: obsolete")
+            .await;
         assert_eq!(site.run("history erase a1", 0).await, "erased 1 event\n");
-        assert_contains(
-            &site.run("history show a1", 1).await,
+        site.expect(
+            "history show a1",
+            1,
             "no event or delivery with the id `a1`",
-        );
-        assert_contains(
-            &site.run("history erase --tenant acme --all", 0).await,
+        )
+        .await;
+        site.expect(
+            "history erase --tenant acme --all",
+            0,
             "erased 4 events of acme",
-        );
+        )
+        .await;
     }
 }
 
@@ -184,7 +173,7 @@ async fn bodies_are_exact_and_escaped_and_secrets_are_left_out() {
         Some((200, text))
     });
     let echo = echo.await.unwrap();
-    let site = Site::new(&format!(
+    let site = SingleSite::new(&format!(
         "{SQLITE}{}{}[tenants.acme.sources.token]\nplugin = 'token'\nsecrets.secret = ['file:token.key']\noptions.token = 'query:t'\noptions.id = 'header:X-Id'\n\
          [destinations.app]\nurl = 'http://{}/'\nallow_private = true\nsecret_headers.x-key = 'env:SECRET'\n[[routes]]\nto = ['app']\n",
         source("kept", "keep_signature = true"),
@@ -205,20 +194,18 @@ async fn bodies_are_exact_and_escaped_and_secrets_are_left_out() {
             &[("X-Proof", &signature(body)), ("X-Id", id)],
             body,
         );
-        assert_eq!(status_of(&gateway, &request).await, 202);
+        gateway.assert_status(&request, 202).await;
     }
-    assert_eq!(
-        status_of(
-            &gateway,
+    gateway
+        .assert_status(
             &Signed::post(
                 &format!("acme/token?t={TOKEN}"),
                 &[("X-Id", "token")],
-                TOKEN
-            )
+                TOKEN,
+            ),
+            202,
         )
-        .await,
-        202
-    );
+        .await;
     site.finds("--state delivered", &["binary", "text", "private", "token"])
         .await;
     assert!(
@@ -255,53 +242,40 @@ async fn bodies_are_exact_and_escaped_and_secrets_are_left_out() {
 
 #[tokio::test]
 async fn rejections_outlast_a_restart_and_a_flood_is_sampled() {
-    let site = Site::new(&(world::orders("acme", "orders", "SECRET") + SQLITE));
+    let site = SingleSite::new(&(world::orders("acme", "orders", "SECRET") + SQLITE));
     let gateway = site.serve().await;
     for n in 0..100 {
-        assert_eq!(
-            status_of(
-                &gateway,
-                &world::order("acme/orders", "not the secret", &n.to_string(), "a", "")
-            )
-            .await,
-            401
-        );
-    }
-    assert_eq!(
-        status_of(
-            &gateway,
-            &world::order("acme/unknown", SECRET, "a", "a", "")
-        )
-        .await,
-        404
-    );
-    assert_eq!(
         gateway
-            .metric("hookgate_history_unsampled_total")
-            .await
-            .unwrap(),
-        80
-    );
+            .assert_status(
+                &world::order("acme/orders", "not the secret", &n.to_string(), "a", ""),
+                401,
+            )
+            .await;
+    }
+    gateway
+        .assert_status(&world::order("acme/unknown", SECRET, "a", "a", ""), 404)
+        .await;
+    gateway
+        .assert_metric("hookgate_history_unsampled_total", 80)
+        .await;
     let newest = site.json("rejects show --status 401").await;
     assert!(newest["in_history"].is_null(), "{newest}");
-    assert!(gateway.terminate().await.unwrap().success());
+    gateway.stop().await;
 
-    assert_contains(
-        &site.run("rejects list --source acme/orders", 0).await,
+    site.expect(
+        "rejects list --source acme/orders",
+        0,
         "\n20 rejections\nwarning: only the history's sample is shown",
-    );
+    )
+    .await;
     let _gateway = site.serve().await;
     let unknown = site.json("rejects show").await;
     let id = unknown["delivery"].as_str().unwrap();
-    assert_contains(
-        &site.run(&format!("rejects show {id}"), 0).await,
-        "/in/acme/unknown",
-    );
+    site.expect(&format!("rejects show {id}"), 0, "/in/acme/unknown")
+        .await;
     assert_eq!(site.outline(id).await, "rejected");
-    assert_contains(
-        &site.run("rejects list --source acme/nothing", 1).await,
-        "no such source",
-    );
+    site.expect("rejects list --source acme/nothing", 1, "no such source")
+        .await;
 }
 
 #[tokio::test]
@@ -326,27 +300,27 @@ async fn events_are_delivered_while_the_store_is_unusable_and_the_gap_is_reporte
     let mut expected = Vec::new();
     for (broken, repaired) in cases {
         let tenant = application.tenant("acme", "");
-        let site = Site::new(&(tenant.clone() + &broken));
+        let site = SingleSite::new(&(tenant.clone() + &broken));
         let is_missing_secret = broken.contains("UNSET");
-        assert_contains(
-            &site
-                .run("check", if is_missing_secret { 78 } else { 0 })
-                .await,
+        site.expect(
+            "check",
+            if is_missing_secret { 78 } else { 0 },
             if is_missing_secret {
                 "UNSET"
             } else {
                 "the history cannot be recorded"
             },
-        );
+        )
+        .await;
         let gateway = site.serve().await;
         for id in ["a1", "a2"] {
             send(&gateway, "acme", id).await;
         }
         expected.extend(["acme a1", "acme a2"]);
         application.receives(&expected).await;
-        dequeued(&gateway).await;
+        gateway.until_dequeued().await;
         site.logs("the history cannot be written").await;
-        assert_eq!(gateway.metric("hookgate_history_behind").await.unwrap(), 1);
+        gateway.assert_metric("hookgate_history_behind", 1).await;
 
         assert!(site.reload(&gateway, &(tenant + &repaired)).await);
         site.finds("--state delivered", &["a1", "a2"]).await;
@@ -367,11 +341,9 @@ async fn a_separate_worker_records_the_events_that_the_gateway_did_not() {
         "[queue.listen]\naddress = '127.0.0.1:{port}'\naccess_keys.worker = 'env:SECRET'\n"
     );
     let gateway_only = world::orders("acme", "orders", "SECRET") + &listener;
-    let site = Site::new(&gateway_only);
-    assert_contains(
-        &site.run("history search", 78).await,
-        "add a [history] section",
-    );
+    let site = SingleSite::new(&gateway_only);
+    site.expect("history search", 78, "add a [history] section")
+        .await;
     let gateway = site.serve().await;
     send(&gateway, "acme", "a1").await;
     assert!(site.reload(&gateway, &(gateway_only + SQLITE)).await);
@@ -388,12 +360,12 @@ async fn a_separate_worker_records_the_events_that_the_gateway_did_not() {
     );
     let _worker = Worker::start(site.path(), &ENVIRONMENT).await.unwrap();
     site.finds("--state delivered", &["a1", "a2"]).await;
-    assert_contains(&site.run("history show a1", 0).await, r#""id": "a1""#);
+    site.expect("history show a1", 0, r#""id": "a1""#).await;
 }
 
 #[tokio::test]
 async fn follow_prints_each_new_event_once_and_a_backup_has_them() {
-    let site = Site::new(&(world::orders("acme", "orders", "SECRET") + SQLITE));
+    let site = SingleSite::new(&(world::orders("acme", "orders", "SECRET") + SQLITE));
     let gateway = site.serve().await;
     for id in ["a1", "a2"] {
         send(&gateway, "acme", id).await;
@@ -407,7 +379,7 @@ async fn follow_prints_each_new_event_once_and_a_backup_has_them() {
     let mut follower = command.spawn().unwrap();
     let mut lines = BufReader::new(follower.stdout.take().unwrap()).lines();
     for (expected, next) in [("a2", "a3"), ("a3", "a4"), ("a4", "a5")] {
-        let line = tokio::time::timeout(world::DEADLINE, lines.next_line())
+        let line = tokio::time::timeout(DEADLINE, lines.next_line())
             .await
             .unwrap()
             .unwrap()
@@ -420,7 +392,7 @@ async fn follow_prints_each_new_event_once_and_a_backup_has_them() {
     }
     let all = ["a1", "a2", "a3", "a4", "a5"];
     site.finds("", &all).await;
-    assert_contains(&site.run("backup copy", 0).await, "history: 5 events");
+    site.expect("backup copy", 0, "history: 5 events").await;
     site.configure("[history]\npath = 'copy/history'\n");
     assert_eq!(site.found("").await, all);
 }
@@ -444,7 +416,7 @@ async fn check_names_mistakes_in_the_settings() {
         ),
     ] {
         assert_contains(
-            &Site::new(&format!("{source}{more}\n"))
+            &SingleSite::new(&format!("{source}{more}\n"))
                 .run("check --offline", code)
                 .await,
             part,
@@ -466,13 +438,13 @@ async fn waiting_events_follow_changes_of_the_routes() {
         old.tenant("acme", "") + &old.tenant("beta", ""),
         new.url
     );
-    let site = Site::new(&destinations);
+    let site = SingleSite::new(&destinations);
     let gateway = site.serve().await;
     for (tenant, id) in [("acme", "a1"), ("beta", "b1")] {
         old.mock.refuse(&format!("/{tenant}/orders {id}"), 503);
         send(&gateway, tenant, id).await;
     }
-    dequeued(&gateway).await;
+    gateway.until_dequeued().await;
     assert_eq!(site.found("--state waiting").await, ["a1", "b1"]);
     let changed = destinations
         .replacen("to = ['app']", "to = ['new']", 1)

@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use hookgate_tests::assert::assert_contains;
 use hookgate_tests::worker::Worker;
 
 use super::*;
@@ -9,42 +10,42 @@ use super::*;
 const LOST: &str = "is missing or empty";
 
 /// Leaves these events in the backlog of a paused destination, and stops.
-async fn hold(site: &Site, ids: &[&str]) {
+async fn hold(site: &SingleSite, ids: &[&str]) {
     let gateway = site.serve().await;
     site.run("destinations pause acme/app", 0).await;
     for id in ids {
         send(&gateway, "acme", id).await;
     }
-    dequeued(&gateway).await;
+    gateway.until_dequeued().await;
     gateway.terminate().await.unwrap();
 }
 
 /// Adds the event `a9` to whatever waits, and expects the application to receive these events.
-async fn delivers(site: &Site, application: &Application, expected: &[&str]) {
+async fn delivers(site: &SingleSite, application: &Application, expected: &[&str]) {
     let gateway = site.serve().await;
     send(&gateway, "acme", "a9").await;
-    dequeued(&gateway).await;
+    gateway.until_dequeued().await;
     site.run("destinations resume acme/app", 0).await;
     application.receives(expected).await;
     gateway.terminate().await.unwrap();
 }
 
 /// Expects the start to fail for this reason, and `check` to agree. Then runs the command that both name.
-async fn accept_loss(site: &Site, store: &str, reason: &str) {
+async fn accept_loss(site: &SingleSite, store: &str, reason: &str) {
     let command = format!("stores accept-loss {store}");
     for text in [site.run("serve", 1).await, site.run("check", 0).await] {
         assert_contains(&text, reason);
         assert_contains(&text, &format!("`hookgate {command}`"));
     }
     site.run(&command, 0).await;
-    assert_contains(&site.run(&command, 0).await, "no loss");
+    site.expect(&command, 0, "no loss").await;
 }
 
-fn remove(site: &Site, store: &str) {
+fn remove(site: &SingleSite, store: &str) {
     fs::remove_dir_all(site.path().join(store)).unwrap();
 }
 
-fn replace(site: &Site, store: &str, from: &Path) {
+fn replace(site: &SingleSite, store: &str, from: &Path) {
     remove(site, store);
     fs::rename(from.join(store), site.path().join(store)).unwrap();
 }
@@ -52,8 +53,8 @@ fn replace(site: &Site, store: &str, from: &Path) {
 #[tokio::test]
 async fn a_lost_parking_file_stops_the_start_and_the_commands_until_its_loss_is_accepted() {
     let application = Application::start().await;
-    let site = Site::new(&application.tenant("acme", ""));
-    let losses: [fn(&Site); 2] = [
+    let site = SingleSite::new(&application.tenant("acme", ""));
+    let losses: [fn(&SingleSite); 2] = [
         |site| site.write("parking/parking.redb", ""),
         |site| remove(site, "parking"),
     ];
@@ -61,9 +62,9 @@ async fn a_lost_parking_file_stops_the_start_and_the_commands_until_its_loss_is_
         hold(&site, &[id]).await;
         lose(&site);
         site.run("stores accept-loss queue", 0).await;
-        assert_contains(&site.run("parked list", code).await, LOST);
+        site.expect("parked list", code, LOST).await;
         for command in ["backup copy", "migrate --revert"] {
-            assert_contains(&site.run(command, 1).await, LOST);
+            site.expect(command, 1, LOST).await;
         }
         accept_loss(&site, "parking", LOST).await;
     }
@@ -73,14 +74,15 @@ async fn a_lost_parking_file_stops_the_start_and_the_commands_until_its_loss_is_
 #[tokio::test]
 async fn new_events_follow_the_backlog_after_the_loss_of_the_queue() {
     let application = Application::start().await;
-    let site = Site::new(&application.tenant("acme", ""));
+    let site = SingleSite::new(&application.tenant("acme", ""));
     hold(&site, &["a1", "a2"]).await;
     remove(&site, "data");
     site.run("stores accept-loss parking", 0).await;
     accept_loss(&site, "queue", LOST).await;
     hold(&site, &["a3"]).await;
     site.write("data/segments/CHECKPOINT", "");
-    assert_contains(&site.run("stores accept-loss queue", 0).await, "data/lost-");
+    site.expect("stores accept-loss queue", 0, "data/lost-")
+        .await;
     delivers(
         &site,
         &application,
@@ -92,7 +94,7 @@ async fn new_events_follow_the_backlog_after_the_loss_of_the_queue() {
 #[tokio::test]
 async fn a_foreign_parking_file_is_used_only_on_request() {
     let application = Application::start().await;
-    let [site, other] = [(); 2].map(|()| Site::new(&application.tenant("acme", "")));
+    let [site, other] = [(); 2].map(|()| SingleSite::new(&application.tenant("acme", "")));
     tokio::join!(hold(&site, &[]), hold(&other, &["a1", "a2"]));
     replace(&site, "parking", other.path());
     accept_loss(&site, "parking", "belongs to another queue").await;
@@ -102,13 +104,13 @@ async fn a_foreign_parking_file_is_used_only_on_request() {
 #[tokio::test]
 async fn backups_carry_the_identity_and_an_older_copy_is_logged_and_used() {
     let application = Application::start().await;
-    let site = Site::new(&application.tenant("acme", ""));
+    let site = SingleSite::new(&application.tenant("acme", ""));
     let gateway = site.serve().await;
     site.run("backup running", 0).await;
     site.run("destinations pause acme/app", 0).await;
     send(&gateway, "acme", "a1").await;
     send(&gateway, "acme", "a2").await;
-    dequeued(&gateway).await;
+    gateway.until_dequeued().await;
     gateway.kill().await.unwrap();
     site.run("backup stopped", 0).await;
     for backup in ["running", "stopped"] {
@@ -116,7 +118,7 @@ async fn backups_carry_the_identity_and_an_older_copy_is_logged_and_used() {
     }
 
     replace(&site, "data", &site.path().join("running"));
-    assert_contains(&site.run("check", 0).await, "the embedded queue is older");
+    site.expect("check", 0, "the embedded queue is older").await;
     delivers(&site, &application, &["acme a1", "acme a2", "acme a9"]).await;
     site.logs("the embedded queue is older").await;
 
@@ -135,7 +137,7 @@ async fn backups_carry_the_identity_and_an_older_copy_is_logged_and_used() {
 async fn a_lost_history_and_payload_directory_are_reported_and_delivery_continues() {
     let application = Application::start().await;
     let tenant = application.tenant("acme", "");
-    let site = Site::new(&format!(
+    let site = SingleSite::new(&format!(
         "[history]\n[payloads]\ndirectory = 'payloads'\n{tenant}"
     ));
     hold(&site, &[]).await;
@@ -157,7 +159,7 @@ async fn a_lost_history_and_payload_directory_are_reported_and_delivery_continue
 #[tokio::test]
 async fn separate_roles_notice_the_loss_of_the_store_that_they_use() {
     let application = Application::start().await;
-    let site = Site::new(&format!(
+    let site = SingleSite::new(&format!(
         "[queue.listen]\naddress = '127.0.0.1:{}'\naccess_keys.worker = 'env:SECRET'\n\
          [worker]\nadmin_listen = '127.0.0.1:{}'\n[history]\n{}",
         world::port(),
@@ -175,25 +177,25 @@ async fn separate_roles_notice_the_loss_of_the_store_that_they_use() {
 
     hold(&site, &["a1", "a2"]).await;
     remove(&site, "data");
-    assert_contains(&site.run("serve --role gateway", 1).await, LOST);
+    site.expect("serve --role gateway", 1, LOST).await;
     site.run("stores accept-loss queue", 0).await;
     let worker = Worker::spawn(role("worker"), site.path()).await.unwrap();
-    let gateway = Gateway::spawn(role("gateway"), site.path()).await.unwrap();
+    let gateway = Gateway::launch(role("gateway"), site.path()).await;
     send(&gateway, "acme", "a3").await;
-    dequeued(&gateway).await;
+    gateway.until_dequeued().await;
     site.run("destinations resume acme/app", 0).await;
     application
         .receives(&["acme a1", "acme a2", "acme a3"])
         .await;
     gateway.terminate().await.unwrap();
     fs::rename(site.path().join("data"), site.path().join("moved")).unwrap();
-    assert_contains(&site.run("serve --role gateway", 1).await, LOST);
+    site.expect("serve --role gateway", 1, LOST).await;
     fs::rename(site.path().join("moved"), site.path().join("data")).unwrap();
     worker.terminate().await.unwrap();
 
     remove(&site, "parking");
-    let _gateway = Gateway::spawn(role("gateway"), site.path()).await.unwrap();
-    assert_contains(&site.run("serve --role worker", 1).await, LOST);
+    let _gateway = Gateway::launch(role("gateway"), site.path()).await;
+    site.expect("serve --role worker", 1, LOST).await;
 }
 
 mod in_postgres {
@@ -212,7 +214,7 @@ mod in_postgres {
     async fn only_one_of_two_embedded_queues_gets_the_parking_store() {
         let database = Postgres::shared().database().await.unwrap();
         let sections = sections(&database.url, &Application::start().await);
-        let [one, other] = [(); 2].map(|()| Site::new(&sections));
+        let [one, other] = [(); 2].map(|()| SingleSite::new(&sections));
         one.run("migrate", 0).await;
         let started = tokio::join!(
             Gateway::start(one.path(), &ENVIRONMENT),
@@ -227,12 +229,12 @@ mod in_postgres {
     async fn a_second_queue_that_starts_during_an_outage_stops_after_it() {
         let database = Postgres::shared().database().await.unwrap();
         let application = Application::start().await;
-        let first = Site::new(&sections(&database.url, &application));
+        let first = SingleSite::new(&sections(&database.url, &application));
         first.run("migrate", 0).await;
         hold(&first, &[]).await;
         let server = database.url.split(['@', '/']).nth(3).unwrap().to_owned();
         let relay = format!("127.0.0.1:{}", world::port());
-        let second = Site::new(&sections(
+        let second = SingleSite::new(&sections(
             &database.url.replace(&server, &relay),
             &application,
         ));
@@ -252,7 +254,7 @@ mod in_postgres {
     async fn a_move_or_an_outage_permits_the_start_but_an_emptied_or_dropped_schema_does_not() {
         let database = Postgres::shared().database().await.unwrap();
         let application = Application::start().await;
-        let site = Site::new(&application.tenant("acme", ""));
+        let site = SingleSite::new(&application.tenant("acme", ""));
         hold(&site, &[]).await;
         site.configure(&sections(&database.url, &application));
         site.run("migrate", 0).await;
@@ -262,8 +264,8 @@ mod in_postgres {
         ] {
             hold(&site, &[]).await;
             database.ask(loss).await;
-            assert_contains(&site.run("serve", 1).await, LOST);
-            assert_contains(&site.run("migrate", 1).await, LOST);
+            site.expect("serve", 1, LOST).await;
+            site.expect("migrate", 1, LOST).await;
             site.run("stores accept-loss parking", 0).await;
             site.run("migrate", 0).await;
         }

@@ -14,7 +14,7 @@ pub(super) async fn send_distinct(
     let (mut connection, mut statuses) = (Connection::to(gateway.ingress), Vec::new());
     for id in ids {
         let order = world::order(&format!("{tenant}/orders"), SECRET, &id, &id, "");
-        statuses.push(connection.deliver(&order).await.unwrap().status);
+        statuses.push(connection.send(&order).await.status);
     }
     statuses
 }
@@ -31,7 +31,7 @@ async fn a_destination_that_is_down_gone_or_silent_holds_back_no_other_tenant() 
             None => failing.mock.fall_silent_after(Some(0)),
         }
         let tenants = |more| failing.tenant("acme", more) + &healthy.tenant("beta", "");
-        let site = Site::new(&format!(
+        let site = SingleSite::new(&format!(
             "[worker]\ndrain = '1s'\n{}",
             tenants("timeout = '1h'")
         ));
@@ -39,14 +39,16 @@ async fn a_destination_that_is_down_gone_or_silent_holds_back_no_other_tenant() 
         assert_eq!(send_distinct(&gateway, "acme", ids()).await, [202; EVENTS]);
         send(&gateway, "beta", "b1").await;
         healthy.receives(&["beta b1"]).await;
-        dequeued(&gateway).await;
-        assert_contains(
-            &site.run("destinations list", 0).await,
+        gateway.until_dequeued().await;
+        site.expect(
+            "destinations list",
+            0,
             &format!("  {EVENTS} in the backlog"),
-        );
+        )
+        .await;
 
         // A restart loses nothing, and counts as no failure.
-        assert!(gateway.terminate().await.unwrap().success());
+        gateway.stop().await;
         failing.mock.heal();
         failing.mock.fall_silent_after(None);
         let gateway = site.serve().await;
@@ -68,12 +70,12 @@ async fn a_changed_route_takes_the_backlog_along_in_order() {
         old.tenant("acme", ""),
         new.url
     );
-    let site = Site::new(&both);
+    let site = SingleSite::new(&both);
     let gateway = site.serve().await;
     for id in ["a1", "a2", "a3"] {
         send(&gateway, "acme", id).await;
     }
-    dequeued(&gateway).await;
+    gateway.until_dequeued().await;
     assert!(
         site.reload(&gateway, &both.replace("['app']", "['new']"))
             .await

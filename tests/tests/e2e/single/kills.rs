@@ -1,6 +1,7 @@
 //! Kills or stops the single process under load. No accepted event may be lost, and each key must keep its order.
 
 use hookgate_consumer::failpoint as worker;
+use hookgate_tests::poll::DEADLINE;
 
 use super::load::{Load, of_key};
 use super::*;
@@ -21,16 +22,13 @@ const PLACES: [&str; 10] = [
 
 async fn crash_repeatedly(seed: u64) {
     let (mut random, application) = (fastrand::Rng::with_seed(seed), Application::start().await);
-    let site = Site::new(&format!(
+    let site = SingleSite::new(&format!(
         "[worker]\nvisibility = '3s'\n{}",
         application.tenant("acme", "")
     ));
     let mut gateway = site.serve().await;
     let load = Load::start(&gateway);
-    until("every key has an event", async || {
-        application.mock.calls() >= 3 * load::KEYS
-    })
-    .await;
+    application.mock.until_calls(3 * load::KEYS).await;
     gateway.kill().await.unwrap();
     let mut places = PLACES;
     random.shuffle(&mut places);
@@ -50,13 +48,10 @@ async fn crash_repeatedly(seed: u64) {
         load.follow(&doomed);
         if place.is_empty() {
             let calls = application.mock.calls() + passes;
-            until("more events arrive", async || {
-                application.mock.calls() >= calls
-            })
-            .await;
+            application.mock.until_calls(calls).await;
             doomed.kill().await.unwrap();
         } else {
-            let ended = tokio::time::timeout(world::DEADLINE, doomed.ended()).await;
+            let ended = tokio::time::timeout(DEADLINE, doomed.ended()).await;
             assert!(!ended.expect(place).unwrap().success());
         }
     }
@@ -88,7 +83,7 @@ async fn no_crash_of_the_single_process_loses_or_reorders_an_event() {
 async fn a_restart_under_load_repeats_nothing_and_leaves_no_event_hidden() {
     let application = Application::start().await;
     // An event that shutdown failed to release would stay hidden for longer than the test waits.
-    let site = Site::new(&format!(
+    let site = SingleSite::new(&format!(
         "[worker]\nvisibility = '1h'\n{}",
         application.tenant("acme", "")
     ));
@@ -96,10 +91,7 @@ async fn a_restart_under_load_repeats_nothing_and_leaves_no_event_hidden() {
     let load = Load::start(&gateway);
     for _ in 0..5 {
         let calls = application.mock.calls() + 3 * load::KEYS;
-        until("more events arrive", async || {
-            application.mock.calls() >= calls
-        })
-        .await;
+        application.mock.until_calls(calls).await;
         assert!(
             gateway.terminate().await.unwrap().success(),
             "{}",

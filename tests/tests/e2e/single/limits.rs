@@ -19,7 +19,7 @@ async fn only_authenticated_new_events_count_against_the_rate_and_a_reload_keeps
             two_tenants()
         )
     };
-    let site = Site::new(&limits("rate = 0"));
+    let site = SingleSite::new(&limits("rate = 0"));
     let gateway = site.serve().await;
     let mut connection = Connection::to(gateway.ingress);
     for n in 0..5 {
@@ -30,21 +30,17 @@ async fn only_authenticated_new_events_count_against_the_rate_and_a_reload_keeps
             "f",
             "",
         );
-        assert_eq!(connection.deliver(&forged).await.unwrap().status, 401);
+        connection.assert_status(&forged, 401).await;
     }
     assert_eq!(
         statuses(&gateway, "acme", &["a", "a", "a", "b", "c", "a"]).await,
         [202, 200, 200, 202, 429, 200]
     );
     assert_eq!(statuses(&gateway, "beta", &["a", "b", "c"]).await, [202; 3]);
-    assert_contains(&site.run("rejects list", 0).await, "`limits.rate`");
-    assert_eq!(
-        gateway
-            .metric("hookgate_limited_total{tenant=\"acme\",limit=\"rate\"}")
-            .await
-            .unwrap(),
-        1
-    );
+    site.expect("rejects list", 0, "`limits.rate`").await;
+    gateway
+        .assert_metric("hookgate_limited_total{tenant=\"acme\",limit=\"rate\"}", 1)
+        .await;
 
     assert!(site.reload(&gateway, &limits("burst = 1")).await);
     assert_eq!(statuses(&gateway, "acme", &["c"]).await, [429]);
@@ -55,7 +51,7 @@ async fn only_authenticated_new_events_count_against_the_rate_and_a_reload_keeps
 
 #[tokio::test]
 async fn a_tenants_max_body_applies_to_it_alone() {
-    let site = Site::new(&format!(
+    let site = SingleSite::new(&format!(
         "{}[tenants.acme.limits]\nmax_body = '1KiB'\n",
         two_tenants()
     ));
@@ -72,25 +68,16 @@ async fn a_tenants_max_body_applies_to_it_alone() {
             "a",
             &"x".repeat(size),
         );
-        assert_eq!(
-            Connection::to(gateway.ingress)
-                .deliver(&order)
-                .await
-                .unwrap()
-                .status,
-            status
-        );
+        assert_eq!(gateway.status_of(&order).await, status);
     }
-    assert_contains(
-        &site.run("rejects list", 0).await,
-        "`limits.max_body` allows 1024",
-    );
+    site.expect("rejects list", 0, "`limits.max_body` allows 1024")
+        .await;
 }
 
 #[tokio::test]
 async fn a_full_backlog_rejects_only_that_tenants_new_events_until_it_drains() {
     let application = Application::start().await;
-    let site = Site::new(&format!(
+    let site = SingleSite::new(&format!(
         "[limits]\nmax_backlog = 3\n{}{}",
         application.tenant("acme", ""),
         application.tenant("beta", "")
@@ -101,7 +88,7 @@ async fn a_full_backlog_rejects_only_that_tenants_new_events_until_it_drains() {
     site.logs("a tenant has reached `max_backlog`").await;
     assert_eq!(statuses(&gateway, "acme", &["d", "a"]).await, [429, 200]);
     assert_eq!(statuses(&gateway, "beta", &["d"]).await, [202]);
-    assert_eq!(gateway.metric("hookgate_backlogs_full").await.unwrap(), 1);
+    gateway.assert_metric("hookgate_backlogs_full", 1).await;
     site.run("destinations resume acme/app", 0).await;
     site.logs("`max_backlog` no longer limits a tenant").await;
     assert_eq!(statuses(&gateway, "acme", &["d"]).await, [202]);
@@ -110,7 +97,7 @@ async fn a_full_backlog_rejects_only_that_tenants_new_events_until_it_drains() {
 #[tokio::test]
 async fn a_deep_queue_rejects_the_tenant_that_filled_it_and_accepts_the_others() {
     let queue = "[queue.embedded]\nlimits_from = 'start'\n[queue.pressure]\nhigh_water = 20\npoll = '100ms'\n";
-    let site = Site::new(&format!("{queue}{}", two_tenants()));
+    let site = SingleSite::new(&format!("{queue}{}", two_tenants()));
     let gateway = site.serve().await;
     let next = std::cell::Cell::new(0);
     until("the queue is too deep", async || {

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use hookgate_tests::poll::DEADLINE;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
@@ -37,7 +38,7 @@ impl Load {
     /// Stops sending. Returns each key's accepted events in order, named as the mock application records them.
     pub async fn finish(self) -> Vec<Vec<String>> {
         self.target.send_modify(|(_, sends)| *sends = false);
-        let counts = tokio::time::timeout(world::DEADLINE, self.senders.join_all()).await;
+        let counts = tokio::time::timeout(DEADLINE, self.senders.join_all()).await;
         let events = |(key, count)| {
             (0..count)
                 .map(|n| format!("/acme/orders k{key}-{n}"))

@@ -4,6 +4,9 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::PathBuf;
 
+use hookgate_tests::assert::assert_contains;
+use hookgate_tests::files;
+
 use super::*;
 
 const STORES: &str = "[parking]\npath = 'data/parking'\n[payloads]\ndirectory = 'data/payloads'\n\
@@ -14,9 +17,9 @@ const PARKING: &str = "data/parking/parking.redb";
 const SEGMENT: &str = "data/segments/0000000000.segment";
 
 /// Starts a gateway that has an API tenant, and `a1` to `a3` in the backlog of a paused destination.
-async fn with_backlog() -> (Site, Application, Gateway) {
+async fn with_backlog() -> (SingleSite, Application, Gateway) {
     let application = Application::start().await;
-    let site = Site::new(&format!(
+    let site = SingleSite::new(&format!(
         "{STORES}listen = '127.0.0.1:{}'\n{}",
         world::port(),
         application.tenant("acme", "")
@@ -27,7 +30,7 @@ async fn with_backlog() -> (Site, Application, Gateway) {
     site.run("tenants create shop", 0).await;
     site.run("destinations pause acme/app", 0).await;
     send_marked(&gateway, ["a1", "a2", "a3"]).await;
-    dequeued(&gateway).await;
+    gateway.until_dequeued().await;
     (site, application, gateway)
 }
 
@@ -35,20 +38,14 @@ async fn send_marked(gateway: &Gateway, ids: [&str; 3]) -> Vec<u16> {
     let mut statuses = Vec::new();
     for id in ids {
         let order = world::order("acme/orders", SECRET, id, "a", &format!("note-{id}"));
-        statuses.push(
-            Connection::to(gateway.ingress)
-                .deliver(&order)
-                .await
-                .unwrap()
-                .status,
-        );
+        statuses.push(gateway.status_of(&order).await);
     }
     statuses
 }
 
-async fn delivers(site: &Site, application: &Application, expected: &[&str]) -> Gateway {
+async fn delivers(site: &SingleSite, application: &Application, expected: &[&str]) -> Gateway {
     let gateway = site.serve().await;
-    assert_contains(&site.run("tenants list", 0).await, "shop");
+    site.expect("tenants list", 0, "shop").await;
     assert_eq!(application.mock.calls(), 0);
     site.run("destinations resume acme/app", 0).await;
     application.receives(expected).await;
@@ -57,7 +54,7 @@ async fn delivers(site: &Site, application: &Application, expected: &[&str]) -> 
 }
 
 /// Changes one bit in each occurrence of `text`.
-fn damage(site: &Site, file: &str, text: &str) {
+fn damage(site: &SingleSite, file: &str, text: &str) {
     use std::os::unix::fs::FileExt as _;
     let path = site.path().join(file);
     let file = fs::File::options().write(true).open(&path).unwrap();
@@ -68,24 +65,8 @@ fn damage(site: &Site, file: &str, text: &str) {
     }
 }
 
-/// Returns the contents of all files below a directory.
-fn files(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
-    let mut found = BTreeMap::new();
-    for path in fs::read_dir(directory)
-        .unwrap()
-        .map(|entry| entry.unwrap().path())
-    {
-        if path.is_dir() {
-            found.extend(files(&path));
-        } else {
-            found.insert(path.clone(), fs::read(path).unwrap());
-        }
-    }
-    found
-}
-
 fn assert_kept(before: &BTreeMap<PathBuf, Vec<u8>>, directory: &Path) {
-    let after = files(directory);
+    let after = files::contents(directory);
     for (path, bytes) in before {
         assert!(
             after.values().any(|kept| kept == bytes),
@@ -96,7 +77,7 @@ fn assert_kept(before: &BTreeMap<PathBuf, Vec<u8>>, directory: &Path) {
 }
 
 /// Runs a command, and kills it after some steps. Returns false if it finishes first.
-async fn is_killed(site: &Site, arguments: &str, steps: usize) -> bool {
+async fn is_killed(site: &SingleSite, arguments: &str, steps: usize) -> bool {
     let mut command = gateway::command(site.path());
     command.args(arguments.split(' ')).envs(ENVIRONMENT);
     command.env(
@@ -109,7 +90,7 @@ async fn is_killed(site: &Site, arguments: &str, steps: usize) -> bool {
 }
 
 /// Runs the commands below a heading of the manual, with the test's directory in place of the system's.
-async fn follow_manual(site: &Site, heading: &str) -> String {
+async fn follow_manual(site: &SingleSite, heading: &str) -> String {
     let manual = include_str!("../../../../docs/operations/one-machine.md");
     let section = manual.split_once(&format!("# {heading}\n")).unwrap().1;
     let mut printed = String::new();
@@ -131,25 +112,25 @@ async fn the_manuals_procedure_restores_a_lost_disk() {
     .await;
     follow_manual(&site, "Backup").await;
     for command in ["restore monday --force", "repair"] {
-        assert_contains(&site.run(command, 1).await, "stop Hookgate");
+        site.expect(command, 1, "stop Hookgate").await;
     }
     gateway.kill().await.unwrap();
     fs::remove_dir_all(site.path().join("data")).unwrap();
-    let backup = files(&site.path().join("monday"));
+    let backup = files::contents(&site.path().join("monday"));
 
     site.write("encryption.key", &KEY.to_uppercase());
-    assert_contains(&site.run("restore monday", 1).await, "encryption.key");
-    assert!(files(&site.path().join("data")).is_empty());
+    site.expect("restore monday", 1, "encryption.key").await;
+    assert!(files::contents(&site.path().join("data")).is_empty());
     site.write("encryption.key", KEY);
     assert_contains(
         &follow_manual(&site, "Restore").await,
         "encryption.key (present)",
     );
-    assert!(files(&site.path().join("monday")).eq(&backup));
+    assert!(files::contents(&site.path().join("monday")).eq(&backup));
     let report = site.run("check", 0).await;
     assert!(!report.contains("missing or empty"), "{report}");
     let gateway = delivers(&site, &application, &["acme a1", "acme a2", "acme a3"]).await;
-    assert_contains(&site.run("history search", 0).await, "a3");
+    site.expect("history search", 0, "a3").await;
     assert_eq!(
         send_marked(&gateway, ["a1", "a3", "a4"]).await,
         [200, 200, 202]
@@ -162,15 +143,16 @@ async fn a_rejected_restore_changes_nothing_and_one_store_can_be_restored_alone(
     gateway.terminate().await.unwrap();
     site.run("backup copy", 0).await;
     fs::remove_file(site.path().join(PARKING)).unwrap();
-    let before = files(&site.path().join("data"));
-    assert_contains(&site.run("repair", 1).await, "--only parking");
-    assert_contains(&site.run("restore copy", 1).await, "--only parking");
+    let before = files::contents(&site.path().join("data"));
+    site.expect("repair", 1, "--only parking").await;
+    site.expect("restore copy", 1, "--only parking").await;
     damage(&site, &format!("copy/{SEGMENT}"), "note-a1");
-    assert_contains(&site.run("restore copy --force", 1).await, "its digest");
+    site.expect("restore copy --force", 1, "its digest").await;
     // The backups of earlier releases have no digests.
     fs::remove_file(site.path().join("copy/SHA256SUMS")).unwrap();
-    assert_contains(&site.run("restore copy --force", 1).await, "wrong checksum");
-    assert!(files(&site.path().join("data")).eq(&before));
+    site.expect("restore copy --force", 1, "wrong checksum")
+        .await;
+    assert!(files::contents(&site.path().join("data")).eq(&before));
     site.run("restore copy --only parking", 0).await;
     delivers(&site, &application, &["acme a1", "acme a2", "acme a3"]).await;
 }
@@ -187,7 +169,7 @@ async fn a_damaged_object_in_a_backup_costs_only_that_object() {
     site.run("backup copy", 0).await;
     fs::remove_dir_all(site.path().join("data")).unwrap();
     damage(&site, "copy/payloads/kept/first", "body");
-    assert_contains(&site.run("restore copy", 1).await, "`--only`");
+    site.expect("restore copy", 1, "`--only`").await;
     let report = site.run("restore copy --only data,parking", 0).await;
     assert_contains(&report, "left out kept/first");
     assert!(!kept.join("first").exists());
@@ -203,7 +185,7 @@ async fn a_replaced_queue_keeps_its_large_bodies() {
     let large = payloads.join("large");
     fs::create_dir_all(&large).unwrap();
     fs::write(large.join("later"), "body").unwrap();
-    let before = files(&large);
+    let before = files::contents(&large);
     site.run("restore copy --force", 0).await;
     fs::remove_file(large.join("later")).unwrap();
     assert_kept(&before, &payloads);
@@ -215,15 +197,15 @@ async fn a_killed_restore_prevents_a_start_until_it_is_run_again() {
     site.run("backup copy", 0).await;
     send(&gateway, "acme", "a4").await;
     gateway.kill().await.unwrap();
-    let before = files(&site.path().join("data"));
+    let before = files::contents(&site.path().join("data"));
     let restore = "restore copy --force";
     // The first kill precedes the commit. After the second, each run gets one step further.
     for steps in [2, 10] {
         assert!(is_killed(&site, restore, steps).await);
-        assert_contains(&site.run("serve", 1).await, "has not finished");
+        site.expect("serve", 1, "has not finished").await;
     }
     while is_killed(&site, restore, 1).await {
-        assert_contains(&site.run("backup other", 1).await, "has not finished");
+        site.expect("backup other", 1, "has not finished").await;
     }
     assert_kept(&before, &site.path().join("data"));
     delivers(&site, &application, &["acme a1", "acme a2", "acme a3"]).await;
@@ -238,23 +220,29 @@ async fn a_repair_keeps_the_intact_events_of_all_stores_even_if_it_is_killed() {
     command
         .args(["serve", "--role", "gateway"])
         .envs(ENVIRONMENT);
-    let gateway = Gateway::spawn(command, site.path()).await.unwrap();
+    let gateway = Gateway::launch(command, site.path()).await;
     send_marked(&gateway, ["a4", "a5", "a6"]).await;
     damage(&site, SEGMENT, "note-a5");
     for (command, code) in [("events list", 1), ("backup copy", 1), ("check", 0)] {
-        assert_contains(&site.run(command, code).await, "`hookgate repair`");
+        site.expect(command, code, "`hookgate repair`").await;
     }
     gateway.terminate().await.unwrap();
     damage(&site, PARKING, "note-a1");
     let data = site.path().join("data");
-    fs::remove_file(files(&data.join("history")).keys().next().unwrap()).unwrap();
+    fs::remove_file(
+        files::contents(&data.join("history"))
+            .keys()
+            .next()
+            .unwrap(),
+    )
+    .unwrap();
     for command in ["serve", "history search"] {
-        assert_contains(&site.run(command, 1).await, "`hookgate repair`");
+        site.expect(command, 1, "`hookgate repair`").await;
     }
     let report = site.run("check", 0).await;
     assert_eq!(report.matches("`hookgate repair`").count(), 3, "{report}");
 
-    let before = files(&data);
+    let before = files::contents(&data);
     let report = site.run("repair --dry-run", 0).await;
     for loss in [
         "acme/orders/a1",
@@ -264,15 +252,13 @@ async fn a_repair_keeps_the_intact_events_of_all_stores_even_if_it_is_killed() {
     ] {
         assert_contains(&report, loss);
     }
-    assert!(files(&data).eq(&before));
+    assert!(files::contents(&data).eq(&before));
     assert!(is_killed(&site, "repair", 8).await);
-    assert_contains(
-        &site.run("serve", 1).await,
-        "`hookgate repair` has not finished",
-    );
+    site.expect("serve", 1, "`hookgate repair` has not finished")
+        .await;
     site.run("repair", 0).await;
     assert_kept(&before, &data);
-    assert_contains(&site.run("repair", 0).await, "No damage");
+    site.expect("repair", 0, "No damage").await;
     let gateway = delivers(
         &site,
         &application,
@@ -293,8 +279,8 @@ async fn a_parking_file_without_its_header_still_yields_its_events() {
     let mut bytes = fs::read(site.path().join(PARKING)).unwrap();
     bytes[..4096].fill(0);
     fs::write(site.path().join(PARKING), bytes).unwrap();
-    assert_contains(&site.run("serve", 1).await, "`hookgate repair`");
-    assert_contains(&site.run("repair", 0).await, "`hookgate parked retry`");
+    site.expect("serve", 1, "`hookgate repair`").await;
+    site.expect("repair", 0, "`hookgate parked retry`").await;
     let _gateway = site.serve().await;
     site.run("parked retry --key acme.orders.a", 0).await;
     application
@@ -309,11 +295,11 @@ async fn only_a_successful_restore_ends_an_interrupted_one() {
     site.run("backup copy", 0).await;
     fs::remove_dir_all(site.path().join("data")).unwrap();
     assert!(is_killed(&site, "restore copy", 2).await);
-    assert_contains(&site.run("repair", 1).await, "was interrupted");
+    site.expect("repair", 1, "was interrupted").await;
     site.write("encryption.key", &KEY.to_uppercase());
     site.run("restore copy", 1).await;
     site.write("encryption.key", KEY);
-    assert_contains(&site.run("serve", 1).await, "has not finished");
+    site.expect("serve", 1, "has not finished").await;
     site.run("restore copy", 0).await;
 }
 
@@ -337,13 +323,13 @@ async fn a_store_can_be_on_another_file_system_but_not_on_two() {
 
     fs::remove_dir_all(&kept).unwrap();
     symlink(volume.path(), &kept).unwrap();
-    assert_contains(&site.run(restore, 1).await, "another file system");
+    site.expect(restore, 1, "another file system").await;
     assert!(!payloads.join("UNFINISHED").exists());
 
     fs::remove_dir_all(&payloads).unwrap();
     let target = volume.path().join("payloads");
     symlink(&target, &payloads).unwrap();
-    assert_contains(&site.run(restore, 1).await, "link to a missing directory");
+    site.expect(restore, 1, "link to a missing directory").await;
     fs::create_dir(&target).unwrap();
     site.run(restore, 0).await;
     assert!(target.join("kept/object").exists());

@@ -1,5 +1,6 @@
 //! Tests reloading destinations, routes and their secrets.
 
+use hookgate_tests::assert::assert_contains;
 use hookgate_tests::http_server::MockServer;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
@@ -15,7 +16,7 @@ async fn two_hundred_reloads_under_load_lose_repeat_and_reorder_nothing() {
         let header = format!("headers.x-version = '{}'", 2 * n / 3);
         application.tenant("acme", &header) + &other.tenant("other", "").repeat(n % 2)
     };
-    let site = Site::new(&version(0));
+    let site = SingleSite::new(&version(0));
     let gateway = site.serve().await;
     let load = Load::start(&gateway);
     for n in 1..=200 {
@@ -35,13 +36,9 @@ async fn two_hundred_reloads_under_load_lose_repeat_and_reorder_nothing() {
     send(&gateway, "acme", "z1").await;
     emptied(&gateway).await;
     assert_eq!(application.mock.latest().unwrap().0["x-version"], "133");
-    assert_eq!(
-        gateway
-            .metric("hookgate_worker_reloads_total{result=\"taken\"}")
-            .await
-            .unwrap(),
-        200
-    );
+    gateway
+        .assert_metric("hookgate_worker_reloads_total{result=\"taken\"}", 200)
+        .await;
 }
 
 #[tokio::test]
@@ -51,13 +48,11 @@ async fn a_reload_starts_the_worker_and_each_tenant_gets_only_its_own_events() {
         Application::start().await,
         Application::start().await,
     ];
-    let site = Site::new(&world::orders("acme", "orders", "SECRET"));
+    let site = SingleSite::new(&world::orders("acme", "orders", "SECRET"));
     let gateway = site.serve().await;
     send(&gateway, "acme", "a1").await;
-    assert_contains(
-        &site.run("destinations list", 1).await,
-        "this process runs no worker",
-    );
+    site.expect("destinations list", 1, "this process runs no worker")
+        .await;
     assert!(!site.path().join("parking").exists());
 
     assert!(site.reload(&gateway, &first.tenant("acme", "")).await);
@@ -77,7 +72,7 @@ async fn a_reload_starts_the_worker_and_each_tenant_gets_only_its_own_events() {
         )
         .await
     );
-    let metrics = page(&gateway, "/metrics").await;
+    let metrics = gateway.page("/metrics").await;
     assert_contains(
         &metrics,
         "hookgate_worker_circuit_open{destination=\"audit\"} 0",
@@ -92,19 +87,19 @@ async fn a_reload_starts_the_worker_and_each_tenant_gets_only_its_own_events() {
     audit.receives(&["beta b1"]).await;
     first.receives(&["acme a1"]).await;
     assert_contains(
-        &page(&gateway, "/metrics").await,
+        &gateway.page("/metrics").await,
         "hookgate_worker_circuit_open{destination=\"beta/app\"} 0",
     );
 
     assert!(site.reload(&gateway, &first.tenant("acme", "")).await);
-    assert!(!page(&gateway, "/metrics").await.contains("beta/app"));
+    assert!(!gateway.page("/metrics").await.contains("beta/app"));
 }
 
 #[tokio::test]
 async fn events_that_wait_for_a_removed_destination_are_parked_with_that_reason() {
     let application = Application::start().await;
     application.mock.refuse("/acme/orders a1", 503);
-    let site = Site::new(&application.tenant("acme", ""));
+    let site = SingleSite::new(&application.tenant("acme", ""));
     let gateway = site.serve().await;
     for id in ["a1", "a2"] {
         send(&gateway, "acme", id).await;
@@ -124,10 +119,8 @@ async fn events_that_wait_for_a_removed_destination_are_parked_with_that_reason(
 
     application.mock.heal();
     assert!(site.reload(&gateway, &application.tenant("acme", "")).await);
-    assert_contains(
-        &site.run("parked replay --all", 0).await,
-        "1 of 1 key unparked",
-    );
+    site.expect("parked replay --all", 0, "1 of 1 key unparked")
+        .await;
     application.receives(&["acme a1", "acme a2"]).await;
 }
 
@@ -135,7 +128,7 @@ async fn events_that_wait_for_a_removed_destination_are_parked_with_that_reason(
 async fn an_attempt_in_flight_finishes_although_its_destination_is_removed() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}/", listener.local_addr().unwrap());
-    let site = Site::new(
+    let site = SingleSite::new(
         &Application {
             mock: Destination::default(),
             url,
@@ -155,21 +148,17 @@ async fn an_attempt_in_flight_finishes_although_its_destination_is_removed() {
         .await
         .unwrap();
     emptied(&gateway).await;
-    assert_eq!(
-        gateway
-            .metric("hookgate_worker_events_total{outcome=\"done\"}")
-            .await
-            .unwrap(),
-        1
-    );
-    assert_contains(&site.run("parked list", 0).await, "0 keys");
+    gateway
+        .assert_metric("hookgate_worker_events_total{outcome=\"done\"}", 1)
+        .await;
+    site.expect("parked list", 0, "0 keys").await;
 }
 
 #[tokio::test]
 async fn a_paused_destination_stays_paused_when_its_settings_change() {
     let (gone, successor) = (Application::start().await, Application::start().await);
     gone.mock.refuse("/acme/orders a1", 410);
-    let site = Site::new(&gone.tenant("acme", ""));
+    let site = SingleSite::new(&gone.tenant("acme", ""));
     let gateway = site.serve().await;
     for id in ["a1", "a2"] {
         send(&gateway, "acme", id).await;
@@ -182,7 +171,7 @@ async fn a_paused_destination_stays_paused_when_its_settings_change() {
         )
         .await
     );
-    dequeued(&gateway).await;
+    gateway.until_dequeued().await;
     let listed = site.run("destinations list", 0).await;
     assert!(
         listed.starts_with("acme/app  paused  2 in the backlog")
@@ -191,7 +180,8 @@ async fn a_paused_destination_stays_paused_when_its_settings_change() {
     );
 
     assert!(site.reload(&gateway, &successor.tenant("acme", "")).await);
-    assert_contains(&site.run("destinations list", 0).await, "acme/app  paused");
+    site.expect("destinations list", 0, "acme/app  paused")
+        .await;
     site.run("destinations resume acme/app", 0).await;
     successor.receives(&["acme a1", "acme a2"]).await;
 }
@@ -206,35 +196,25 @@ async fn events_wait_for_a_missing_secret_and_each_new_value_of_its_file_is_used
     let other = Application::start().await;
     let sections =
         own.tenant("acme", "secret_headers.x-key = 'file:app.key'") + &other.tenant("beta", "");
-    let mut site = Site::new("");
+    let mut site = SingleSite::new("");
     site.head = site.head.replace("watch = '0s'", "watch = '50ms'");
     site.configure(&sections);
-    assert_contains(&site.run("check --offline", 78).await, "app.key");
+    site.expect("check --offline", 78, "app.key").await;
     let gateway = site.serve().await;
     send(&gateway, "acme", "a1").await;
     send(&gateway, "beta", "b1").await;
     other.receives(&["beta b1"]).await;
-    assert_contains(
-        &site.run("health", 0).await,
-        "the destination acme/app is unavailable",
-    );
-    assert_eq!(
-        gateway
-            .metric("hookgate_worker_destinations_unavailable")
-            .await
-            .unwrap(),
-        1
-    );
+    site.expect("health", 0, "the destination acme/app is unavailable")
+        .await;
+    gateway
+        .assert_metric("hookgate_worker_destinations_unavailable", 1)
+        .await;
 
     site.write("app.key", "first value\n");
     until("the event arrives", async || server.requests().len() == 1).await;
-    assert_eq!(
-        gateway
-            .metric("hookgate_worker_destinations_unavailable")
-            .await
-            .unwrap(),
-        0
-    );
+    gateway
+        .assert_metric("hookgate_worker_destinations_unavailable", 0)
+        .await;
     site.write("app.key", "second value\r\n");
     until("the secret is reloaded", async || {
         site.log().matches("new settings or secrets").count() == 2
@@ -254,7 +234,7 @@ async fn events_wait_for_a_missing_secret_and_each_new_value_of_its_file_is_used
 #[tokio::test]
 async fn a_bad_change_is_rejected_whole_and_the_old_configuration_keeps_running() {
     let (old, new) = (Application::start().await, Application::start().await);
-    let mut site = Site::new(&old.tenant("acme", ""));
+    let mut site = SingleSite::new(&old.tenant("acme", ""));
     let gateway = site.serve().await;
     let good = new.tenant("acme", "") + &new.tenant("beta", "");
     for (bad, key, message) in [
@@ -323,7 +303,7 @@ async fn a_corrected_route_takes_waiting_events_away_from_the_wrong_tenants_dest
             wrong.url
         )
     };
-    let site = Site::new(&(global("*") + &world::orders("beta", "orders", "SECRET")));
+    let site = SingleSite::new(&(global("*") + &world::orders("beta", "orders", "SECRET")));
     let gateway = site.serve().await;
     for id in ["b1", "b2"] {
         send(&gateway, "beta", id).await;

@@ -3,16 +3,17 @@
 mod kills;
 
 use hookgate_backends::postgres::Postgres;
+use hookgate_tests::assert::assert_contains;
 use hookgate_tests::http_server::MockServer;
 use hookgate_tests::provider::Signed;
 use hookgate_tests::sign;
 use hookgate_tests::worker::Worker;
 use serde_json::json;
 
-use super::history::{SQLITE, in_postgres, source, status_of};
+use super::history::{SQLITE, in_postgres, source};
 use super::*;
 
-impl Site {
+impl SingleSite {
     /// Sends events of the tenant `acme`, and waits until they have been delivered.
     async fn deliver(&self, gateway: &Gateway, ids: &[&str]) {
         for id in ids {
@@ -46,9 +47,9 @@ impl Application {
 const BODY: &[u8] = b"\0\xff\n\x1b[2J";
 
 /// Delivers [`BODY`] from a source that keeps its signature, and from one that stores no bodies. Also returns the signature.
-async fn with_two_events() -> (Site, Gateway, MockServer, String) {
+async fn with_two_events() -> (SingleSite, Gateway, MockServer, String) {
     let application = MockServer::with_status(200).await.unwrap();
-    let site = Site::new(&format!(
+    let site = SingleSite::new(&format!(
         "{SQLITE}{}{}[destinations.app]\nurl = 'http://{}/'\nallow_private = true\n[[routes]]\nto = ['app']\n",
         source("kept", "keep_signature = true"),
         source("private", "store_bodies = false"),
@@ -62,7 +63,7 @@ async fn with_two_events() -> (Site, Gateway, MockServer, String) {
             &[("X-Proof", &signature), ("X-Id", name)],
             BODY,
         );
-        assert_eq!(status_of(&gateway, &request).await, 202);
+        gateway.assert_status(&request, 202).await;
     }
     site.finds("--state delivered", &["kept", "private"]).await;
     (site, gateway, application, signature)
@@ -71,14 +72,14 @@ async fn with_two_events() -> (Site, Gateway, MockServer, String) {
 #[tokio::test]
 async fn a_replay_sends_the_original_request_with_a_flag() {
     let (site, gateway, application, signature) = with_two_events().await;
-    assert_contains(
-        &site.run("history replay", 1).await,
-        "select all events with `--all`",
-    );
-    assert_contains(
-        &site.run("history replay --all --to nowhere", 1).await,
+    site.expect("history replay", 1, "select all events with `--all`")
+        .await;
+    site.expect(
+        "history replay --all --to nowhere",
+        1,
         "no destination `nowhere`",
-    );
+    )
+    .await;
     assert_eq!(
         site.run("history replay --id nothing", 0).await,
         "no event matches\n"
@@ -91,17 +92,19 @@ async fn a_replay_sends_the_original_request_with_a_flag() {
     assert_contains(&preview, "warning: 1 event cannot be replayed");
     assert_eq!(site.run("replays list", 0).await, "0 replays\n");
 
-    assert_contains(
-        &site
-            .run("history replay --all --who operator --reason \x1bbug", 1)
-            .await,
+    site.expect(
+        "history replay --all --who operator --reason \x1bbug",
+        1,
         "missing   1, without a body",
-    );
+    )
+    .await;
     for _ in 0..2 {
-        assert_contains(
-            &site.run("history replay --source kept --new-key", 0).await,
+        site.expect(
+            "history replay --source kept --new-key",
+            0,
             "completed, 1 of 1 event done",
-        );
+        )
+        .await;
     }
     let mut requests = application.requests();
     requests.retain(|request| request.header("ce-id") == "kept");
@@ -127,19 +130,22 @@ async fn a_replay_sends_the_original_request_with_a_flag() {
         site.outline("kept").await,
         "received queued delivered replayed replayed replayed"
     );
-    assert_contains(
-        &site.run("replays show 1", 0).await,
+    site.expect(
+        "replays show 1",
+        0,
         "by operator\nreason    \\u001bbug\nevents    --all\n",
-    );
-    assert_contains(&site.run("replays cancel 1", 1).await, "has already ended");
-    assert_contains(&site.run("replays show 4", 1).await, "there is no replay 4");
-    assert_eq!(
-        gateway
-            .metric("hookgate_worker_replay_events_total{outcome=\"delivered\"}")
-            .await
-            .unwrap(),
-        3
-    );
+    )
+    .await;
+    site.expect("replays cancel 1", 1, "has already ended")
+        .await;
+    site.expect("replays show 4", 1, "there is no replay 4")
+        .await;
+    gateway
+        .assert_metric(
+            "hookgate_worker_replay_events_total{outcome=\"delivered\"}",
+            3,
+        )
+        .await;
 }
 
 #[tokio::test]
@@ -165,7 +171,7 @@ async fn an_export_has_exact_bodies_and_no_signatures() {
 #[tokio::test]
 async fn a_failure_stops_its_key_in_the_job_and_parks_nothing() {
     let application = Application::start().await;
-    let site = Site::new(&(application.tenant("acme", "") + SQLITE));
+    let site = SingleSite::new(&(application.tenant("acme", "") + SQLITE));
     let gateway = site.serve().await;
     site.deliver(&gateway, &["a1", "a2", "a3", "b1", "b2", "c1", "c2"])
         .await;
@@ -183,7 +189,7 @@ async fn a_failure_stops_its_key_in_the_job_and_parks_nothing() {
     assert_eq!(application.ids_after(7), ["a1", "c1", "c2"]);
     assert_eq!(site.outline("b1").await.matches("replay-failed").count(), 8);
 
-    assert_contains(&site.run("destinations list", 0).await, "active");
+    site.expect("destinations list", 0, "active").await;
     send(&gateway, "acme", "a4").await;
     site.finds("--key a --state delivered", &["a1", "a2", "a3", "a4"])
         .await;
@@ -193,18 +199,19 @@ async fn a_failure_stops_its_key_in_the_job_and_parks_nothing() {
 #[tokio::test]
 async fn a_paused_or_unavailable_destination_holds_up_only_its_own_events() {
     let application = Application::start().await;
-    let site =
-        Site::new(&(application.tenant("acme", "") + &application.tenant("beta", "") + SQLITE));
+    let site = SingleSite::new(
+        &(application.tenant("acme", "") + &application.tenant("beta", "") + SQLITE),
+    );
     let gateway = site.serve().await;
     site.deliver(&gateway, &["a1", "a2"]).await;
     send(&gateway, "beta", "b1").await;
     site.finds("--state delivered", &["a1", "a2", "b1"]).await;
-    assert_contains(
-        &site
-            .run("history replay --source beta/orders --to acme/app", 1)
-            .await,
+    site.expect(
+        "history replay --source beta/orders --to acme/app",
+        1,
         "only that tenant's events",
-    );
+    )
+    .await;
     assert_eq!(
         site.json("history replay --all --to acme/app --dry-run")
             .await["events"],
@@ -216,10 +223,12 @@ async fn a_paused_or_unavailable_destination_holds_up_only_its_own_events() {
         assert_eq!(site.json("history replay --all --detach").await["id"], id);
         site.job_has(id, "/counts/delivered", json!(1)).await;
     }
-    assert_contains(
-        &site.run("replays show 1", 0).await,
+    site.expect(
+        "replays show 1",
+        0,
         "running, 1 of 3 events done; paused or failing: acme/app",
-    );
+    )
+    .await;
     assert_eq!(
         site.run("replays cancel 2 --who operator", 0).await,
         "cancelled replay 2 after 1 of 3 events\n"
@@ -229,8 +238,9 @@ async fn a_paused_or_unavailable_destination_holds_up_only_its_own_events() {
     })
     .await;
 
-    assert!(gateway.terminate().await.unwrap().success());
-    assert_contains(&site.run("replays show 1", 0).await, "waiting for a worker");
+    gateway.stop().await;
+    site.expect("replays show 1", 0, "waiting for a worker")
+        .await;
     let _gateway = site.serve().await;
     site.job_has(1, "/waiting_for", json!(["acme/app"])).await;
     assert_eq!(application.ids_after(3), ["b1", "b1"]);
@@ -242,27 +252,27 @@ async fn a_paused_or_unavailable_destination_holds_up_only_its_own_events() {
     )
     .await;
     application.mock.heal();
-    assert_contains(
-        &site.run("replays show 1 --follow", 0).await,
+    site.expect(
+        "replays show 1 --follow",
+        0,
         "completed, 3 of 3 events done",
-    );
+    )
+    .await;
     assert_eq!(application.ids_after(5), ["a1", "a2"]);
-    assert_contains(
-        &site.run("replays show 2 --follow", 1).await,
-        "replay 2 was cancelled",
-    );
+    site.expect("replays show 2 --follow", 1, "replay 2 was cancelled")
+        .await;
 }
 
 #[tokio::test]
 async fn a_worker_sends_a_tenants_destination_no_event_of_another_tenant() {
     let application = Application::start().await;
     let tenants = application.tenant("acme", "") + &application.tenant("beta", "") + SQLITE;
-    let site = Site::new(&tenants);
+    let site = SingleSite::new(&tenants);
     let gateway = site.serve().await;
     send(&gateway, "acme", "a1").await;
     send(&gateway, "beta", "b1").await;
     site.finds("--state delivered", &["a1", "b1"]).await;
-    assert!(gateway.terminate().await.unwrap().success());
+    gateway.stop().await;
 
     // With this configuration, the command does not know the destination's tenant, so the job selects both events.
     site.configure(&(world::orders("acme", "orders", "SECRET") + SQLITE));
@@ -270,17 +280,15 @@ async fn a_worker_sends_a_tenants_destination_no_event_of_another_tenant() {
         .await;
     site.configure(&tenants);
     let _gateway = site.serve().await;
-    assert_contains(
-        &site.run("replays show 1 --follow", 0).await,
-        "delivered 1\nunrouted  1, ",
-    );
+    site.expect("replays show 1 --follow", 0, "delivered 1\nunrouted  1, ")
+        .await;
     assert_eq!(application.ids_after(2), ["a1"]);
 }
 
 #[tokio::test]
 async fn a_job_does_not_exceed_its_rate() {
     let application = Application::start().await;
-    let site = Site::new(&(application.tenant("acme", "") + SQLITE));
+    let site = SingleSite::new(&(application.tenant("acme", "") + SQLITE));
     let gateway = site.serve().await;
     let ids = ["a1", "b1", "c1", "d1", "e1", "f1"];
     site.deliver(&gateway, &ids).await;
@@ -295,7 +303,7 @@ async fn a_job_does_not_exceed_its_rate() {
 #[tokio::test]
 async fn a_database_skips_replayed_events_unless_they_have_new_keys() {
     let database = Postgres::shared().database().await.unwrap();
-    let site = Site::new(&format!(
+    let site = SingleSite::new(&format!(
         "{}{}[destinations.inbox]\ndatabase = 'main'\ninbox = true\n[[routes]]\nto = ['inbox']\n\
          [destinations.guarded]\ndatabase = 'main'\ninbox = true\nfirst_sequence = 1\n[[routes]]\ntype = 'other'\nto = ['guarded']\n",
         world::orders("acme", "orders", "SECRET"),
@@ -304,20 +312,20 @@ async fn a_database_skips_replayed_events_unless_they_have_new_keys() {
     site.run("migrate", 0).await;
     let gateway = site.serve().await;
     site.deliver(&gateway, &["a1", "a2"]).await;
-    assert_contains(
-        &site.run("history replay --destination inbox", 0).await,
+    site.expect(
+        "history replay --destination inbox",
+        0,
         "skipped   2, already processed",
-    );
-    assert_contains(
-        &site.run("history replay --all --new-key", 0).await,
-        "delivered 2\n",
-    );
-    assert_contains(
-        &site
-            .run("history replay --all --new-key --to guarded", 1)
-            .await,
+    )
+    .await;
+    site.expect("history replay --all --new-key", 0, "delivered 2\n")
+        .await;
+    site.expect(
+        "history replay --all --new-key --to guarded",
+        1,
         "`first_sequence` cannot process an event again",
-    );
+    )
+    .await;
     let rows = "SELECT string_agg(id || coalesce(context->>'flags', ''), ' ' ORDER BY position) FROM hookgate.webhook_events";
     assert_eq!(
         database.ask(rows).await,
@@ -335,7 +343,7 @@ async fn a_separate_worker_runs_the_jobs_for_its_destinations() {
     let listener = format!(
         "[queue.listen]\naddress = '127.0.0.1:{port}'\naccess_keys.worker = 'env:SECRET'\n"
     );
-    let site = Site::new(
+    let site = SingleSite::new(
         &(world::orders("acme", "orders", "SECRET")
             + &world::orders("beta", "orders", "SECRET")
             + &listener
@@ -357,23 +365,27 @@ async fn a_separate_worker_runs_the_jobs_for_its_destinations() {
     site.finds("--state dropped", &["b1"]).await;
     site.run("history replay --all --to elsewhere --detach", 0)
         .await;
-    assert_contains(
-        &site.run("history replay --all", 0).await,
-        "delivered 1\nunrouted  1, ",
-    );
-    assert_contains(
-        &site.run("history replay --tenant beta", 1).await,
+    site.expect("history replay --all", 0, "delivered 1\nunrouted  1, ")
+        .await;
+    site.expect(
+        "history replay --tenant beta",
+        1,
         "failed, 1 of 1 event done",
-    );
-    assert_contains(
-        &site.run("history replay --state dropped --to app", 0).await,
+    )
+    .await;
+    site.expect(
+        "history replay --state dropped --to app",
+        0,
         "1 event that had been dropped",
-    );
+    )
+    .await;
     application
         .receives(&["acme a1", "acme a1", "beta b1"])
         .await;
-    assert_contains(
-        &site.run("replays show 1", 0).await,
+    site.expect(
+        "replays show 1",
+        0,
         "waiting for a worker with this history and the destination elsewhere",
-    );
+    )
+    .await;
 }

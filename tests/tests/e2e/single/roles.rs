@@ -23,27 +23,29 @@ async fn each_role_runs_its_half_without_the_secrets_of_the_other() {
         world::port()
     );
     let secret = "secret_headers.x-key = 'env:APPLICATION'";
-    let site = Site::new(&old.tenant("acme", secret));
-    assert_contains(
-        &site.run("serve --role worker", 78).await,
+    let site = SingleSite::new(&old.tenant("acme", secret));
+    site.expect(
+        "serve --role worker",
+        78,
         "needs this listener to reach the embedded queue",
-    );
+    )
+    .await;
     site.configure(&(listeners.clone() + &old.tenant("acme", secret)));
     site.write("worker.key", "an access key of the tests");
-    assert_contains(
-        &site.run("check --offline --role gateway", 0).await,
-        "no problems",
-    );
-    assert_contains(
-        &site.run("check --offline", 78).await,
+    site.expect("check --offline --role gateway", 0, "no problems")
+        .await;
+    site.expect(
+        "check --offline",
+        78,
         "each event goes to only one of the consumers",
-    );
+    )
+    .await;
 
     let mut command = role(site.path(), "gateway");
     command.envs(ENVIRONMENT);
-    let gateway = Gateway::spawn(command, site.path()).await.unwrap();
+    let gateway = Gateway::launch(command, site.path()).await;
     send(&gateway, "acme", "a1").await;
-    assert_contains(&site.run("status", 0).await, "1 waiting, 0 in flight");
+    site.expect("status", 0, "1 waiting, 0 in flight").await;
     assert!(!site.path().join("parking").exists());
 
     let mut command = role(site.path(), "worker");
@@ -56,12 +58,12 @@ async fn each_role_runs_its_half_without_the_secrets_of_the_other() {
         "ready\n"
     );
     assert_eq!(site.run("destinations list", 0).await, "acme/app  active\n");
-    assert_contains(
-        &site
-            .run(&format!("events list --admin {}", worker.admin), 1)
-            .await,
+    site.expect(
+        &format!("events list --admin {}", worker.admin),
+        1,
         "ask a gateway",
-    );
+    )
+    .await;
 
     site.run("backup copy", 0).await;
     for file in ["copy/data/segments/CHECKPOINT", "copy/parking/parking.redb"] {
@@ -70,7 +72,7 @@ async fn each_role_runs_its_half_without_the_secrets_of_the_other() {
 
     site.configure(&(listeners + &new.tenant("acme", secret)));
     worker.signal(Signal::HUP).unwrap();
-    let log = || std::fs::read_to_string(site.path().join("worker.log")).unwrap();
+    let log = || site.read("worker.log");
     until("the worker reloads", async || {
         log().contains("were reloaded")
     })
@@ -81,7 +83,7 @@ async fn each_role_runs_its_half_without_the_secrets_of_the_other() {
         assert!(!log.contains("ERROR") && !log.contains("WARN"), "{log}");
     }
 
-    assert!(gateway.terminate().await.unwrap().success());
+    gateway.stop().await;
     let readyz = async || {
         hookgate::http::client::get(worker.admin, "/readyz")
             .await
@@ -92,7 +94,7 @@ async fn each_role_runs_its_half_without_the_secrets_of_the_other() {
         readyz().await == 503
     })
     .await;
-    assert!(worker.terminate().await.unwrap().success());
+    worker.stop().await;
 }
 
 #[tokio::test]
@@ -112,13 +114,8 @@ async fn the_worker_reads_sqs_in_the_gateways_process_and_in_its_own() {
             command.envs(remote.environment());
             command
         };
-        let gateway = Gateway::spawn(command(first_role), directory.path())
-            .await
-            .unwrap();
-        let answer = Connection::to(gateway.ingress)
-            .deliver(&remote.order("a1", "a"))
-            .await;
-        assert_eq!(answer.unwrap().status, 202);
+        let gateway = Gateway::launch(command(first_role), directory.path()).await;
+        gateway.assert_status(&remote.order("a1", "a"), 202).await;
         let _worker = match first_role {
             "gateway" => Some(
                 Worker::spawn(command("worker"), directory.path())
@@ -138,7 +135,7 @@ async fn a_chosen_tenant_has_a_separate_sqs_queue_and_a_gateway_reads_the_backlo
         Postgres::shared().database().await.unwrap(),
     );
     let (at, application) = (aws.endpoint(), Application::start().await);
-    let site = Site::new(&format!(
+    let site = SingleSite::new(&format!(
         "[aws]\nregion = 'eu-central-1'\nendpoint = '{at}'\n\
          [queue]\nkind = 'sqs'\nsqs.url = '{at}/000000000000/events.fifo'\npressure.poll = '100ms'\n\
          [queue.sqs.separate.large]\nurl = '{at}/000000000000/large.fifo'\ntenants = ['beta']\n\
@@ -169,9 +166,7 @@ async fn a_chosen_tenant_has_a_separate_sqs_queue_and_a_gateway_reads_the_backlo
         let output = command(arguments).output().await.unwrap();
         assert!(output.status.success(), "{output:?}");
     }
-    let gateway = Gateway::spawn(command("serve --role gateway"), site.path())
-        .await
-        .unwrap();
+    let gateway = Gateway::launch(command("serve --role gateway"), site.path()).await;
     for (tenant, id) in [("acme", "a1"), ("beta", "b1"), ("beta", "b2")] {
         send(&gateway, tenant, id).await;
     }
@@ -199,7 +194,7 @@ async fn a_chosen_tenant_has_a_separate_sqs_queue_and_a_gateway_reads_the_backlo
 
 #[tokio::test]
 async fn a_gateway_without_the_secret_of_the_parking_store_serves_and_reports_stale_counts() {
-    let site = Site::new(&format!(
+    let site = SingleSite::new(&format!(
         "[queue.listen]\naddress = '127.0.0.1:{}'\naccess_keys.worker = 'file:worker.key'\n\
          [parking]\ndatabase = 'main'\n[databases.main]\nurl = 'env:NOT_SET'\n{}",
         world::port(),
@@ -208,12 +203,11 @@ async fn a_gateway_without_the_secret_of_the_parking_store_serves_and_reports_st
     site.write("worker.key", "an access key of the tests");
     let mut command = role(site.path(), "gateway");
     command.envs(ENVIRONMENT);
-    let gateway = Gateway::spawn(command, site.path()).await.unwrap();
+    let gateway = Gateway::launch(command, site.path()).await;
     send(&gateway, "acme", "a1").await;
     site.logs("`max_backlog` does not apply until a restart")
         .await;
-    until("the counts are stale", async || {
-        gateway.metric("hookgate_backlog_counts_stale").await.ok() == Some(1)
-    })
-    .await;
+    gateway
+        .until_metric("hookgate_backlog_counts_stale", 1)
+        .await;
 }

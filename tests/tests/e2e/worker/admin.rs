@@ -1,5 +1,7 @@
 //! Tests the settings that the worker shares with the gateway: `admin.token`, `admin.hosts` and the log variables.
 
+use hookgate_tests::assert::assert_contains;
+use hookgate_tests::poll::until;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
@@ -22,10 +24,10 @@ async fn status(worker: &Worker, request: &str, headers: &str) -> u16 {
     response[9..12].parse().expect("a status")
 }
 
-async fn site_with_token(file: &str) -> Site {
-    let site = Site::new("").await;
-    site.configure("[admin]\n", "[admin]\ntoken = 'file:admin.token'\n");
-    std::fs::write(site.path().join("admin.token"), file).expect("a file");
+async fn site_with_token(file: &str) -> WorkerSite {
+    let site = WorkerSite::new("").await;
+    site.edit("[admin]\n", "[admin]\ntoken = 'file:admin.token'\n");
+    site.write("admin.token", file);
     site
 }
 
@@ -60,18 +62,16 @@ async fn with_a_token_only_health_checks_work_without_it_and_commands_send_it() 
     })
     .await;
 
-    assert!(
-        said(site.path(), "destinations list", 0)
-            .await
-            .contains("effects  active")
+    assert_contains(
+        &said(site.path(), "destinations list", 0).await,
+        "effects  active",
     );
     said(site.path(), "parked list", 0).await;
     std::fs::remove_file(site.path().join("admin.token")).expect("the file");
     said(site.path(), "health", 0).await;
-    assert!(
-        said(site.path(), "destinations list", 78)
-            .await
-            .contains("admin.token")
+    assert_contains(
+        &said(site.path(), "destinations list", 78).await,
+        "admin.token",
     );
     assert!(!site.log().contains(TOKEN));
 }
@@ -81,10 +81,8 @@ async fn a_short_token_is_a_configuration_error() {
     let site = site_with_token("too-short").await;
     for command in ["check --offline", "run"] {
         let output = said(site.path(), command, 78).await;
-        assert!(
-            output.contains("admin.token") && output.contains("at least 16"),
-            "{output}"
-        );
+        assert_contains(&output, "admin.token");
+        assert_contains(&output, "at least 16");
         assert!(!output.contains("too-short"), "{output}");
     }
 }
@@ -94,12 +92,12 @@ async fn the_library_does_not_load_a_file_whose_token_it_would_ignore() {
     let site = site_with_token(TOKEN).await;
     let loaded = hookgate_consumer::config::load(&site.path().join("worker.toml"));
     let problems = loaded.err().expect("an error").to_string();
-    assert!(problems.contains("`hookgate-worker run`"), "{problems}");
+    assert_contains(&problems, "`hookgate-worker run`");
 }
 
 #[tokio::test]
 async fn host_names_are_checked_only_if_some_are_configured_and_never_for_monitoring() {
-    let site = Site::new("").await;
+    let site = WorkerSite::new("").await;
     let other = "Host: rebound.example\r\n";
     let worker = site.worker("").await;
     assert_eq!(status(&worker, "GET /destinations", other).await, 200);
@@ -109,7 +107,7 @@ async fn host_names_are_checked_only_if_some_are_configured_and_never_for_monito
     );
     worker.kill().await.expect("it stops");
 
-    site.configure("[admin]\n", "[admin]\nhosts = ['worker.internal']\n");
+    site.edit("[admin]\n", "[admin]\nhosts = ['worker.internal']\n");
     let worker = site.worker("").await;
     assert_eq!(status(&worker, "GET /destinations", other).await, 403);
     assert_eq!(status(&worker, "POST /parked", other).await, 403);
@@ -139,10 +137,7 @@ async fn both_programs_read_both_log_variables_and_prefer_their_released_one() {
             command.envs(set.iter().map(|name| (name, "inof")));
             let output = command.output().await.expect("it runs");
             let log = String::from_utf8_lossy(&output.stderr);
-            assert!(
-                log.contains(&format!("{expected} is not understood")),
-                "{log}"
-            );
+            assert_contains(&log, &format!("{expected} is not understood"));
         }
     }
 }

@@ -2,6 +2,8 @@
 //! shared store. `make chaos` runs more seeds.
 
 use hookgate_consumer::failpoint as at;
+use hookgate_tests::assert::assert_contains;
+use hookgate_tests::poll::until;
 
 use super::*;
 
@@ -15,7 +17,7 @@ const ROUND: usize = 3;
 
 /// A site whose events go to `healthy` and to the site's own destination.
 struct FanOut {
-    site: Site,
+    site: WorkerSite,
     healthy: Destination,
     sent: usize,
 }
@@ -25,15 +27,15 @@ fn key(n: usize) -> String {
 }
 
 impl FanOut {
-    async fn new(site: Site) -> Self {
+    async fn new(site: WorkerSite) -> Self {
         let healthy = Destination::default();
         let address = healthy.listen().await.expect("a destination");
-        site.configure("attempts = 3\n", "");
-        site.configure(
+        site.edit("attempts = 3\n", "");
+        site.edit(
             "to = [\"effects\"]",
             &format!("to = ['effects', 'healthy']\n[destinations.healthy]\nurl = 'http://{address}'\nallow_private = true"),
         );
-        site.configure(
+        site.edit(
             "[destinations.effects]",
             "[destinations.effects]\nbreaker_rest = '100ms'",
         );
@@ -51,12 +53,12 @@ impl FanOut {
             "[destinations.next]\nurl = '{}'\nallow_private = true\nbreaker_rest = '100ms'\n",
             site.url
         );
-        site.configure(
+        site.edit(
             "[destinations.effects]",
             &format!("{next}[destinations.effects]"),
         );
-        site.configure("['effects',", "['next',");
-        site.configure(
+        site.edit("['effects',", "['next',");
+        site.edit(
             "[[routes]]",
             "[[routes]]\nsource = 'unused'\nto = ['effects', 'next']\n[[routes]]",
         );
@@ -107,7 +109,7 @@ impl FanOut {
 
 /// Kills a worker at each fail point. With a shared store, a second worker runs beside it until each kill is due.
 async fn kill_everywhere(parking: Parking, seed: u64) {
-    let site = Site::parking(parking, "[queue.embedded]\nmax_receives = 100\n").await;
+    let site = WorkerSite::parking(parking, "[queue.embedded]\nmax_receives = 100\n").await;
     let (mut all, mut random) = (FanOut::new(site).await, fastrand::Rng::with_seed(seed));
     for place in at::BACKLOG.iter().copied() {
         let is_draining = [at::AFTER_DRAIN, at::AFTER_REMOVE].contains(&place);
@@ -134,10 +136,10 @@ async fn kill_everywhere(parking: Parking, seed: u64) {
             // With fewer entries, both workers could drain them without being killed.
             let is_ready =
                 || async { has_ended() || all.backlog_size("effects").await > 2 * MAX_PASSES };
-            world::until_within(PARKING_DEADLINE, "a backlog", is_ready).await;
+            until_within(PARKING_DEADLINE, "a backlog", is_ready).await;
             all.site.destination.heal();
         }
-        world::until_within(PARKING_DEADLINE, place, || async { has_ended() }).await;
+        until_within(PARKING_DEADLINE, place, || async { has_ended() }).await;
         for survivor in other.into_inner().into_iter().chain([doomed.into_inner()]) {
             survivor.terminate().await.expect("it ends");
         }
@@ -183,7 +185,7 @@ async fn no_kill_loses_or_reorders_an_event_with_a_database_and_two_workers() {
 
 #[tokio::test]
 async fn the_backlog_of_a_shared_store_begins_with_migrate_and_is_emptied_for_a_rollback() {
-    let site = Site::parking(Parking::TableWithoutBacklog, "").await;
+    let site = WorkerSite::parking(Parking::TableWithoutBacklog, "").await;
     let mut all = FanOut::new(site).await;
     assert!(
         all.site
@@ -220,10 +222,8 @@ async fn the_backlog_of_a_shared_store_begins_with_migrate_and_is_emptied_for_a_
     );
 
     let refused = all.site.run("migrate --revert", 1).await;
-    assert!(
-        refused.contains("the backlog was turned off") && refused.contains("the backlog still has"),
-        "{refused}"
-    );
+    assert_contains(&refused, "the backlog was turned off");
+    assert_contains(&refused, "the backlog still has");
     // New events of these keys still go behind their backlogs.
     all.send_round().await;
     all.site.dequeued().await;
@@ -237,16 +237,15 @@ async fn the_backlog_of_a_shared_store_begins_with_migrate_and_is_emptied_for_a_
 
 #[tokio::test]
 async fn workers_with_different_routes_lose_no_event() {
-    let mut all = FanOut::new(Site::parking(Parking::Database, "").await).await;
+    let mut all = FanOut::new(WorkerSite::parking(Parking::Database, "").await).await;
     all.route_to_successor();
-    all.site.configure("['next',", "['effects',");
-    all.site
-        .configure("[admin]", "[reload]\nwatch = '0s'\n[admin]");
+    all.site.edit("['next',", "['effects',");
+    all.site.edit("[admin]", "[reload]\nwatch = '0s'\n[admin]");
     let old = all.site.worker("").await;
     all.send_round().await;
     all.site.dequeued().await;
     all.site
-        .configure("['effects', 'healthy']", "['next', 'healthy']");
+        .edit("['effects', 'healthy']", "['next', 'healthy']");
     let _new = all.site.second_worker("").await;
     until("entries move", || async {
         all.backlog_size("next").await > 0
@@ -254,7 +253,7 @@ async fn workers_with_different_routes_lose_no_event() {
     .await;
     all.send_round().await;
     all.site.dequeued().await;
-    assert!(old.terminate().await.unwrap().success());
+    old.stop().await;
 
     let _restarted = all.site.worker("").await;
     all.site.destination.heal();
@@ -266,17 +265,14 @@ async fn workers_with_different_routes_lose_no_event() {
 
 #[tokio::test]
 async fn a_worker_closes_its_circuit_when_another_has_drained_the_backlog() {
-    let mut all = FanOut::new(Site::parking(Parking::Database, "").await).await;
+    let mut all = FanOut::new(WorkerSite::parking(Parking::Database, "").await).await;
     all.site
-        .configure("breaker_rest = '100ms'", "breaker_rest = '1h'");
+        .edit("breaker_rest = '100ms'", "breaker_rest = '1h'");
     let first = all.site.worker("").await;
     all.send_round().await;
     let shows = async |value: u8| {
         let line = format!("circuit_open{{destination=\"effects\"}} {value}");
-        until(&line, || async {
-            page(&first, "/metrics").await.contains(&line)
-        })
-        .await;
+        first.until_page("/metrics", &line).await;
     };
     shows(1).await;
     all.site.destination.heal();
@@ -287,7 +283,7 @@ async fn a_worker_closes_its_circuit_when_another_has_drained_the_backlog() {
 
 #[tokio::test]
 async fn a_key_is_parked_replayed_and_dropped_for_one_destination_alone() {
-    let all = FanOut::new(Site::new("").await).await;
+    let all = FanOut::new(WorkerSite::new("").await).await;
     let (site, healthy) = (&all.site, &all.healthy);
     site.destination.refuse(&format!("{SOURCE}a0"), 422);
     healthy.refuse(&format!("{SOURCE}a1"), 422);
@@ -310,11 +306,7 @@ async fn a_key_is_parked_replayed_and_dropped_for_one_destination_alone() {
     site.run("replay --destination effects", 0).await;
     assert_eq!(site.effects_of("a"), numbered("a", 3));
     site.run("parked drop --destination healthy", 0).await;
-    assert!(
-        site.run("parked audit", 0)
-            .await
-            .contains("(only at healthy)")
-    );
+    site.expect("parked audit", 0, "(only at healthy)").await;
     assert_eq!(
         (healthy.calls(), site.run("parked list", 0).await),
         (1, "0 keys\n".to_owned())

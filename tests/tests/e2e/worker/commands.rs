@@ -3,6 +3,9 @@
 use std::time::{Duration, Instant};
 
 use data_encoding::BASE64;
+use hookgate_tests::assert::assert_contains;
+use hookgate_tests::files;
+use hookgate_tests::poll::{DEADLINE, until};
 use ring::hmac;
 use rustix::process::Signal;
 
@@ -11,22 +14,16 @@ use crate::consume::ENVIRONMENT;
 
 #[tokio::test]
 async fn a_worker_says_what_is_wrong_with_its_configuration_and_exits_with_78() {
-    let site = Site::new("").await;
+    let site = WorkerSite::new("").await;
     let checked = worker::run(site.path(), &["check"]).await.expect("it runs");
     assert!(checked.status.success(), "{checked:?}");
-    std::fs::write(
-        site.path().join("access.key"),
-        "another-secret-of-the-tests",
-    )
-    .expect("a file");
+    site.write("access.key", "another-secret-of-the-tests");
     let refused = worker::run(site.path(), &["check"]).await.expect("it runs");
     let said = String::from_utf8_lossy(&refused.stderr).into_owned();
     assert_eq!(refused.status.code(), Some(78));
-    assert!(
-        said.contains("SignatureDoesNotMatch") && said.contains("hint:"),
-        "{said}"
-    );
-    std::fs::write(site.path().join("worker.toml"), "[queue]\nurl = 1\n").expect("a file");
+    assert_contains(&said, "SignatureDoesNotMatch");
+    assert_contains(&said, "hint:");
+    site.write("worker.toml", "[queue]\nurl = 1\n");
     let refused = worker::run(site.path(), &["run"]).await.expect("it runs");
     assert_eq!(refused.status.code(), Some(78));
     let none = worker::run(site.path(), &["parked", "drop"])
@@ -37,15 +34,13 @@ async fn a_worker_says_what_is_wrong_with_its_configuration_and_exits_with_78() 
 
 #[tokio::test]
 async fn health_asks_the_worker_that_runs_and_needs_nothing_but_its_address() {
-    let site = Site::new("").await;
+    let site = WorkerSite::new("").await;
     let asked = || worker::run(site.path(), &["health"]);
     let none = asked().await.expect("it runs");
     assert_eq!(none.status.code(), Some(1));
     let said = String::from_utf8_lossy(&none.stderr).into_owned();
-    assert!(
-        said.contains("cannot reach the worker") && said.contains("hint:"),
-        "{said}"
-    );
+    assert_contains(&said, "cannot reach the worker");
+    assert_contains(&said, "hint:");
     let worker = site.worker("").await;
     until("it lives", || async {
         let told = asked().await.expect("it runs");
@@ -53,12 +48,12 @@ async fn health_asks_the_worker_that_runs_and_needs_nothing_but_its_address() {
     })
     .await;
     std::fs::remove_file(site.path().join("access.key")).expect("a file");
-    let config = std::fs::read_to_string(site.path().join("worker.toml")).expect("a file");
+    let config = site.read("worker.toml");
     let mut command = worker::command(site.path());
     command.args(["health", "--config", "env:WORKER_CONFIG"]);
     let told = command.env("WORKER_CONFIG", config).output().await;
     assert_eq!(told.expect("it runs").stdout, b"ok\n");
-    assert!(worker.terminate().await.expect("it ends").success());
+    worker.stop().await;
 }
 
 #[tokio::test]
@@ -67,40 +62,38 @@ async fn check_compares_the_queues_count_of_receives() {
         (Consumed::start("").await, 5),
         (Consumed::at_stand_in("").await, 3),
     ] {
-        let site = Site::beside(consumed, Parking::TableWithoutBacklog).await;
+        let site = WorkerSite::beside(consumed, Parking::TableWithoutBacklog).await;
         create_table(&site.dynamodb, &site.account).await;
         let told = site.run("check", 0).await;
         let expected = format!(
             "worker.toml:2: warning: queue: a message becomes a dead letter after {count} receives"
         );
-        assert!(told.contains(&expected), "{told}");
+        assert_contains(&told, &expected);
     }
     // With a backlog, waiting uses no receives.
-    let site = Site::new("").await;
+    let site = WorkerSite::new("").await;
     assert_eq!(said(site.path(), "check", 0).await, "ok\n");
-    site.configure("dead_letters", "#");
-    assert!(
-        said(site.path(), "check", 0)
-            .await
-            .contains("this queue's dead letters will not be moved to the parking store")
+    site.edit("dead_letters", "#");
+    assert_contains(
+        &said(site.path(), "check", 0).await,
+        "this queue's dead letters will not be moved to the parking store",
     );
 }
 
 #[tokio::test]
 async fn a_worker_at_an_empty_queue_is_ready_before_a_long_poll_ends_and_logs_json() {
-    let site = Site::new("").await;
+    let site = WorkerSite::new("").await;
     let (worker, began) = (site.worker("").await, Instant::now());
     until("it is ready", || async {
-        page(&worker, "/readyz").await == "ready\n"
+        worker.page("/readyz").await == "ready\n"
     })
     .await;
     assert!(began.elapsed() < Duration::from_secs(15));
-    assert!(
-        page(&worker, "/metrics")
-            .await
-            .contains("circuit_open{destination=\"effects\"} 0")
+    assert_contains(
+        &worker.page("/metrics").await,
+        "circuit_open{destination=\"effects\"} 0",
     );
-    assert!(worker.terminate().await.unwrap().success());
+    worker.stop().await;
     let lines: Vec<Value> = site
         .log()
         .lines()
@@ -113,7 +106,7 @@ async fn a_worker_at_an_empty_queue_is_ready_before_a_long_poll_ends_and_logs_js
 async fn with_its_port_written() -> Consumed {
     let embedded = Consumed::start("").await;
     let address = format!("address = \"{}", embedded.queue());
-    replace(
+    files::edit(
         &embedded.directory.path().join("hookgate.toml"),
         "address = \"127.0.0.1:0",
         &address,
@@ -127,7 +120,7 @@ async fn a_url_alone_brings_the_events_of_either_queue_and_commands_find_that_wo
         with_its_port_written().await,
         Consumed::at_stand_in("").await,
     ] {
-        let site = Site::beside(consumed, Parking::File).await;
+        let site = WorkerSite::beside(consumed, Parking::File).await;
         let (here, url) = (
             site.consumed.directory.path(),
             site.url.replace("127.0.0.1", "localhost"),
@@ -138,10 +131,9 @@ async fn a_url_alone_brings_the_events_of_either_queue_and_commands_find_that_wo
             .await
             .unwrap();
         site.emptied().await;
-        assert!(
-            said(here, "parked list", 0)
-                .await
-                .contains("a1  app  400 Bad Request")
+        assert_contains(
+            &said(here, "parked list", 0).await,
+            "a1  app  400 Bad Request",
         );
         site.destination.heal();
         said(here, "parked retry --all", 0).await;
@@ -149,14 +141,10 @@ async fn a_url_alone_brings_the_events_of_either_queue_and_commands_find_that_wo
             site.effects_of("a") == numbered("a", 3)
         })
         .await;
-        assert!(worker.terminate().await.unwrap().success());
+        worker.stop().await;
         let log = std::fs::read_to_string(here.join("worker.log")).unwrap();
-        assert!(log.contains("delivered id=\"a0\""), "{log}");
-        assert!(
-            said(here, "destinations list", 1)
-                .await
-                .contains("no worker")
-        );
+        assert_contains(&log, "delivered id=\"a0\"");
+        assert_contains(&said(here, "destinations list", 1).await, "no worker");
     }
 }
 
@@ -166,7 +154,7 @@ async fn each_secret_of_the_command_line_signs_and_one_typed_there_is_refused_un
         "the-new-secret-of-the-tests",
         "\u{feff}the-old-secret-of-the-tests",
     );
-    let site = Site::beside(with_its_port_written().await, Parking::File).await;
+    let site = WorkerSite::beside(with_its_port_written().await, Parking::File).await;
     let here = site.consumed.directory.path();
     let told = said(here, &format!("run --to {} --secret {new}", site.url), 78).await;
     assert!(told.contains("`env:NAME`") && !told.contains(new), "{told}");
@@ -193,9 +181,9 @@ async fn each_secret_of_the_command_line_signs_and_one_typed_there_is_refused_un
     });
     assert_eq!(headers["webhook-signature"], expected.join(" "));
     let log = std::fs::read_to_string(here.join("worker.log")).unwrap();
-    assert!(
-        log.contains("old.key looks wrong: the value begins with a byte order mark"),
-        "{log}"
+    assert_contains(
+        &log,
+        "old.key looks wrong: the value begins with a byte order mark",
     );
 }
 
@@ -203,46 +191,34 @@ async fn each_secret_of_the_command_line_signs_and_one_typed_there_is_refused_un
 async fn a_missing_file_or_section_is_named() {
     let (directory, run) = (world::directory(), "run --to http://localhost:1/");
     let here = directory.path();
-    assert!(
-        said(here, "run", 78)
-            .await
-            .contains("use `--to URL` in a directory that has a hookgate.toml")
+    assert_contains(
+        &said(here, "run", 78).await,
+        "use `--to URL` in a directory that has a hookgate.toml",
     );
-    assert!(
-        said(here, run, 78)
-            .await
-            .contains("there is no hookgate.toml here")
-    );
+    assert_contains(&said(here, run, 78).await, "there is no hookgate.toml here");
     std::fs::write(here.join("hookgate.toml"), world::head()).unwrap();
     for command in ["parked show", "replay --all", "destinations list"] {
         let told = said(here, command, 78).await;
-        assert!(
-            told.contains("nor a worker's parking/ here\nhint: run this in"),
-            "{told}"
-        );
+        assert_contains(&told, "nor a worker's parking/ here\nhint: run this in");
     }
-    assert!(
-        said(here, run, 78)
-            .await
-            .contains("[queue.listen] is missing")
-    );
+    assert_contains(&said(here, run, 78).await, "[queue.listen] is missing");
 }
 
 #[tokio::test]
 async fn a_second_signal_ends_a_drain_and_the_event_stays_in_the_queue() {
-    let site = Site::new("").await;
+    let site = WorkerSite::new("").await;
     let silent = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    site.configure(
+    site.edit(
         &site.url,
         &format!("http://{}", silent.local_addr().unwrap()),
     );
     site.consumed.accept(&["a0"]).await;
     let worker = site.worker("").await;
-    let _call = tokio::time::timeout(world::DEADLINE, silent.accept())
+    let _call = tokio::time::timeout(DEADLINE, silent.accept())
         .await
         .unwrap();
     worker.signal(Signal::INT).unwrap();
     site.logs("stopping").await;
     assert_eq!(worker.terminate().await.unwrap().code(), Some(1));
-    assert_eq!(site.consumed.gateway.events().await.unwrap().len(), 1);
+    assert_eq!(site.consumed.gateway.queued().await.len(), 1);
 }

@@ -5,7 +5,7 @@ use super::*;
 #[tokio::test]
 async fn a_410_pauses_its_destination_across_restarts_until_it_is_resumed() {
     for consumed in [Consumed::start("").await, Consumed::at_stand_in("").await] {
-        let site = Site::beside(consumed, Parking::File).await;
+        let site = WorkerSite::beside(consumed, Parking::File).await;
         site.destination.refuse(&format!("{SOURCE}a0"), 410);
         site.consumed.accept(&["a0", "a1"]).await;
         let worker = site.worker("").await;
@@ -23,7 +23,7 @@ async fn a_410_pauses_its_destination_across_restarts_until_it_is_resumed() {
             listed.starts_with("effects  paused  4 in the backlog, the oldest for "),
             "{listed}"
         );
-        let metrics = page(&worker, "/metrics").await;
+        let metrics = worker.page("/metrics").await;
         for expected in [
             "destination_paused{destination=\"effects\"} 1",
             "circuit_open{destination=\"effects\"} 1",
@@ -33,11 +33,8 @@ async fn a_410_pauses_its_destination_across_restarts_until_it_is_resumed() {
             assert!(metrics.contains(expected), "{expected}: {metrics}");
         }
         assert_eq!(site.destination.calls(), 0);
-        assert!(
-            site.run("destinations resume efects", 1)
-                .await
-                .contains("did you mean `effects`?")
-        );
+        site.expect("destinations resume efects", 1, "did you mean `effects`?")
+            .await;
         site.run("destinations resume effects", 0).await;
         site.emptied().await;
         assert_eq!(
@@ -50,12 +47,9 @@ async fn a_410_pauses_its_destination_across_restarts_until_it_is_resumed() {
 #[tokio::test]
 async fn a_pause_needs_no_running_worker_and_holds_for_all_workers() {
     for parking in [Parking::Table, Parking::Database] {
-        let site = Site::parking(parking, "").await;
-        assert!(
-            site.run("destinations pause efects", 1)
-                .await
-                .contains("did you mean `effects`?")
-        );
+        let site = WorkerSite::parking(parking, "").await;
+        site.expect("destinations pause efects", 1, "did you mean `effects`?")
+            .await;
         assert_eq!(
             site.run("destinations pause effects", 0).await,
             "effects  paused\n"
@@ -65,7 +59,8 @@ async fn a_pause_needs_no_running_worker_and_holds_for_all_workers() {
         site.dequeued().await;
         for worker in [&first, &second] {
             assert!(
-                page(worker, "/destinations")
+                worker
+                    .page("/destinations")
                     .await
                     .starts_with("effects  paused  3 in the backlog")
             );
@@ -75,8 +70,8 @@ async fn a_pause_needs_no_running_worker_and_holds_for_all_workers() {
         site.run("destinations resume effects", 0).await;
         site.emptied().await;
         assert_eq!(site.effects_of("a"), numbered("a", 2));
-        assert_eq!(page(&second, "/destinations").await, "effects  active\n");
+        assert_eq!(second.page("/destinations").await, "effects  active\n");
         site.run("destinations pause effects", 0).await;
-        assert_eq!(page(&second, "/destinations").await, "effects  paused\n");
+        assert_eq!(second.page("/destinations").await, "effects  paused\n");
     }
 }

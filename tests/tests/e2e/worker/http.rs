@@ -4,25 +4,18 @@ mod credentials;
 mod forwarding;
 mod transport;
 
+use hookgate_tests::assert::assert_contains;
 use hookgate_tests::http_server::{MockServer, RecordedRequest};
+use hookgate_tests::poll::{DEADLINE, until};
 
 use super::*;
 
-impl Site {
+impl WorkerSite {
     /// Sends the site's events to `/hooks` of `application`, with `settings` added to the destination.
     fn deliver_to(&self, application: &MockServer, settings: &str) {
         let url = format!("http://{}/hooks\"\n{settings}", application.address);
-        self.configure(&format!("{}\"", self.url), &url);
+        self.edit(&format!("{}\"", self.url), &url);
     }
-}
-
-/// Waits until a server has `count` requests, and returns them.
-async fn requests(server: &MockServer, count: usize) -> Vec<RecordedRequest> {
-    until("the requests arrive", async || {
-        server.requests().len() >= count
-    })
-    .await;
-    server.requests()
 }
 
 /// A directory for a worker configuration with one destination, which `destinations test` calls.
@@ -53,12 +46,8 @@ impl Trial {
         command
             .args(arguments.split(' '))
             .envs(environment.iter().copied());
-        let ran = command.output().await.expect("it runs");
-        let printed = String::from_utf8([ran.stdout, ran.stderr].concat()).expect("text");
-        format!(
-            "exit {}\n{printed}",
-            ran.status.code().expect("an exit code")
-        )
+        let output = cli::run(&mut command).await;
+        format!("exit {}\n{}", output.code.unwrap(), output.text())
     }
 
     /// Tests a destination that allows private addresses, and expects this exit code and text.
@@ -127,13 +116,13 @@ async fn the_test_command_sends_a_signed_sample_and_explains_each_failure() {
             &[],
         )
         .await;
-    assert!(unknown.contains("did you mean `app`?"), "{unknown}");
+    assert_contains(&unknown, "did you mean `app`?");
 }
 
 #[tokio::test]
 async fn a_deployment_that_responds_with_404_parks_nothing() {
-    let (site, ids) = (Site::new("").await, ["a0", "b0", "a1"]);
-    site.configure("attempts = 3", "");
+    let (site, ids) = (WorkerSite::new("").await, ["a0", "b0", "a1"]);
+    site.edit("attempts = 3", "");
     for id in ids {
         site.destination.refuse(&format!("{SOURCE}{id}"), 404);
     }
@@ -150,10 +139,10 @@ async fn a_deployment_that_responds_with_404_parks_nothing() {
         (numbered("a", 2), numbered("b", 1))
     );
     assert!(!site.log().contains("\"attempts\":1"), "{}", site.log());
-    let metrics = page(&worker, "/metrics").await;
-    assert!(
-        metrics.contains("http_failures_total{destination=\"effects\",cause=\"status\"}"),
-        "{metrics}"
+    let metrics = worker.page("/metrics").await;
+    assert_contains(
+        &metrics,
+        "http_failures_total{destination=\"effects\",cause=\"status\"}",
     );
 }
 
@@ -165,9 +154,9 @@ async fn the_age_of_a_failing_event_survives_a_crash_in_each_store() {
         Parking::TableWithoutBacklog,
         Parking::Database,
     ] {
-        let site = Site::parking(parking, "").await;
-        site.configure("attempts = 3", "max_age = '2m'");
-        site.configure("allow_private", "breaker_failures = 1000\nallow_private");
+        let site = WorkerSite::parking(parking, "").await;
+        site.edit("attempts = 3", "max_age = '2m'");
+        site.edit("allow_private", "breaker_failures = 1000\nallow_private");
         site.destination.refuse(&format!("{SOURCE}a0"), 503);
         site.consumed.accept(&["a0"]).await;
         let worker = site.worker("").await;
@@ -179,11 +168,11 @@ async fn the_age_of_a_failing_event_survives_a_crash_in_each_store() {
         until("the age is stored", async || failures() >= earlier + 3).await;
         worker.kill().await.unwrap();
         let failed_before = failures();
-        site.configure("'2m'", "'1s'");
+        site.edit("'2m'", "'1s'");
         let _worker = site.worker("").await;
         site.emptied().await;
         let shown = site.json("parked list").await.to_string();
-        assert!(shown.contains("still failing after 1s"), "{shown}");
+        assert_contains(&shown, "still failing after 1s");
         assert_eq!(failures(), failed_before + 1, "{parking:?}");
     }
 }
@@ -191,13 +180,10 @@ async fn the_age_of_a_failing_event_survives_a_crash_in_each_store() {
 #[tokio::test]
 async fn without_a_backlog_a_receive_limit_that_is_too_low_for_max_age_is_reported() {
     let queue = "[queue.embedded]\nmax_receives = 15\n";
-    let site = Site::parking(Parking::TableWithoutBacklog, queue).await;
+    let site = WorkerSite::parking(Parking::TableWithoutBacklog, queue).await;
     let checked = site.run("check", 0).await;
-    assert!(
-        checked.contains("before `retry.max_age` (3days)"),
-        "{checked}"
-    );
-    site.configure("dead_letters", "# dead_letters");
+    assert_contains(&checked, "before `retry.max_age` (3days)");
+    site.edit("dead_letters", "# dead_letters");
     let _worker = site.worker("").await;
     site.logs("the queue's receive limit is too low").await;
 }
@@ -205,20 +191,17 @@ async fn without_a_backlog_a_receive_limit_that_is_too_low_for_max_age_is_report
 #[tokio::test]
 async fn without_a_backlog_a_paused_event_is_parked_before_the_queue_deletes_it() {
     let queue = "[queue.embedded]\nretention = '1m'\n";
-    let site = Site::parking(Parking::TableWithoutBacklog, queue).await;
+    let site = WorkerSite::parking(Parking::TableWithoutBacklog, queue).await;
     site.destination.refuse(&format!("{SOURCE}a0"), 410);
     let _worker = site.worker("").await;
-    assert!(
-        site.run("check", 0)
-            .await
-            .contains("the queue deletes messages after 1m")
-    );
+    site.expect("check", 0, "the queue deletes messages after 1m")
+        .await;
     site.consumed.accept(&["a0"]).await;
     let is_parked = async || {
         site.log()
             .contains("before the end of the queue's retention period")
     };
-    world::until_within(2 * world::DEADLINE, "the event is parked", is_parked).await;
+    until_within(2 * DEADLINE, "the event is parked", is_parked).await;
     site.destination.heal();
     site.run("destinations resume effects", 0).await;
     site.run("replay --all", 0).await;

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use hookgate_consumer::failpoint;
+use hookgate_tests::poll::until;
 use rustix::process::Signal;
 use tokio::task::JoinSet;
 
@@ -23,7 +24,7 @@ const PLACES: [(&str, usize); 5] = [
 
 /// Asserts that all events of a key arrived in order, with at most one of them repeated back to back. Returns the
 /// number of repeats.
-fn repeats(site: &Site, key: &str, count: usize) -> usize {
+fn repeats(site: &WorkerSite, key: &str, count: usize) -> usize {
     let (mut called, key) = (site.destination.called(), format!("{SOURCE}{key}"));
     called.retain(|event| event.starts_with(&key));
     let calls = called.len();
@@ -34,8 +35,8 @@ fn repeats(site: &Site, key: &str, count: usize) -> usize {
 }
 
 async fn killed_everywhere(consumed: Consumed) {
-    let site = Arc::new(Site::beside(consumed, Parking::File).await);
-    site.configure("\"3s\"", "\"6s\"");
+    let site = Arc::new(WorkerSite::beside(consumed, Parking::File).await);
+    site.edit("\"3s\"", "\"6s\"");
     for (place, passes) in PLACES {
         let keys = (0..KEYS).map(|n| format!("{place}-{n}-"));
         let senders = keys.clone().map(|key| {
@@ -90,8 +91,8 @@ async fn a_kill_repeats_at_most_the_event_at_work_of_each_key_on_sqs() {
 
 #[tokio::test]
 async fn a_worker_that_stalled_does_not_go_on_with_what_another_has_done_meanwhile() {
-    let site = Site::new("").await;
-    site.configure("allow_private", "max_per_second = 1\nallow_private");
+    let site = WorkerSite::new("").await;
+    site.edit("allow_private", "max_per_second = 1\nallow_private");
     site.consumed.accept(&["a0", "a1", "a2", "a3"]).await;
     let stalled = site.worker("").await;
     until("the first effect", || async {
@@ -99,17 +100,14 @@ async fn a_worker_that_stalled_does_not_go_on_with_what_another_has_done_meanwhi
     })
     .await;
     stalled.signal(Signal::STOP).unwrap();
-    site.configure(&stalled.admin.to_string(), "127.0.0.1:0");
-    site.configure("[retry]", "[parking]\npath = 'second'\n[retry]");
+    site.edit(&stalled.admin.to_string(), "127.0.0.1:0");
+    site.edit("[retry]", "[parking]\npath = 'second'\n[retry]");
     let _second = site.worker("").await;
     site.dequeued().await;
     stalled.signal(Signal::CONT).unwrap();
     site.logs("it will be redelivered").await;
     // Leave enough time for one more attempt under the rate limit.
     tokio::time::sleep(std::time::Duration::from_millis(1_500)).await;
-    until("it holds nothing", || async {
-        page(&stalled, "/metrics").await.contains("in_flight 0")
-    })
-    .await;
+    stalled.until_page("/metrics", "in_flight 0").await;
     repeats(&site, "a", 4);
 }

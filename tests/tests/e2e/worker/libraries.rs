@@ -5,6 +5,7 @@ use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::process::Stdio;
 
+use hookgate_tests::poll::DEADLINE;
 use hookgate_tests::provider::{Connection, Signed};
 use hookgate_tests::sign;
 use hookgate_tests::worker::Worker;
@@ -12,9 +13,8 @@ use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
 use tokio::time::timeout;
 
-use super::Site;
+use super::WorkerSite;
 use crate::consume::ENVIRONMENT;
-use crate::world::DEADLINE;
 
 const APPLICATIONS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/applications");
 
@@ -79,7 +79,7 @@ struct Application {
 
 impl Application {
     /// Starts the application for `library`, makes it the site's destination, and starts a worker.
-    async fn start(site: &Site, language: Language, library: &str, secret: &str) -> Self {
+    async fn start(site: &WorkerSite, language: Language, library: &str, secret: &str) -> Self {
         let mut process = language
             .command(site.path())
             .arg(library)
@@ -92,7 +92,7 @@ impl Application {
         let mut output = BufReader::new(process.stdout.take().expect("a pipe")).lines();
         let port = next_line(&mut output).await;
         let port = port.expect("the application prints its port");
-        site.configure(&site.url, &format!("http://127.0.0.1:{port}/"));
+        site.edit(&site.url, &format!("http://127.0.0.1:{port}/"));
         Self {
             process,
             output,
@@ -101,7 +101,7 @@ impl Application {
     }
 
     /// Waits until the application accepts an event and the queue is empty. Returns the application's line for the event.
-    async fn accepted(mut self, site: &Site) -> String {
+    async fn accepted(mut self, site: &WorkerSite) -> String {
         let line = next_line(&mut self.output).await;
         let line = line.unwrap_or_else(|| panic!("no event was accepted: {}", site.log()));
         site.emptied().await;
@@ -109,7 +109,7 @@ impl Application {
     }
 
     /// Waits until the worker logs a failed attempt with all of `details`, and checks that no event was accepted.
-    async fn expect_rejection(mut self, site: &Site, details: &[&str]) {
+    async fn expect_rejection(mut self, site: &WorkerSite, details: &[&str]) {
         site.logs("an attempt failed").await;
         for detail in details {
             site.logs(detail).await;
@@ -125,14 +125,13 @@ async fn next_line(output: &mut Lines<BufReader<ChildStdout>>) -> Option<String>
     line.expect("text")
 }
 
-fn add_destination_setting(site: &Site, setting: &str) {
+fn add_destination_setting(site: &WorkerSite, setting: &str) {
     let section = "[destinations.effects]";
-    site.configure(section, &format!("{section}\n{setting}"));
+    site.edit(section, &format!("{section}\n{setting}"));
 }
 
-async fn deliver(site: &Site, signed: &Signed) {
-    let mut connection = Connection::to(site.consumed.gateway.ingress);
-    let answer = connection.deliver(signed).await.expect("a response");
+async fn deliver(site: &WorkerSite, signed: &Signed) {
+    let answer = site.consumed.gateway.send(signed).await;
     assert!(answer.is_promise(), "{answer:?}");
 }
 
@@ -148,11 +147,15 @@ fn stripe_event() -> Signed {
 }
 
 /// Sends `event` through a source for `provider` to that provider's library, with `request = "original"`.
-async fn forward_original(provider: &str, settings: &str, event: &Signed) -> (Site, Application) {
+async fn forward_original(
+    provider: &str,
+    settings: &str,
+    event: &Signed,
+) -> (WorkerSite, Application) {
     let source = format!(
         "[tenants.acme.sources.{provider}]\nplugin = \"{provider}\"\nsecrets.secret = [\"env:SECRET\"]\n{settings}\n"
     );
-    let site = Site::new(&source).await;
+    let site = WorkerSite::new(&source).await;
     add_destination_setting(&site, "request = \"original\"");
     deliver(&site, event).await;
     let application =
@@ -192,9 +195,9 @@ async fn the_stripe_library_rejects_an_original_request_without_a_kept_signature
 }
 
 /// Creates a site whose destination signs with `secret`, and queues the event `a0`.
-async fn site_signing_with(secret: &str) -> Site {
-    let site = Site::new("").await;
-    std::fs::write(site.path().join("signing.key"), secret).expect("a file");
+async fn site_signing_with(secret: &str) -> WorkerSite {
+    let site = WorkerSite::new("").await;
+    site.write("signing.key", secret);
     site.consumed.accept(&["a0"]).await;
     site
 }
@@ -251,7 +254,7 @@ async fn the_standard_webhooks_libraries_reject_a_request_signed_with_another_se
 
 /// Sends a structured CloudEvent to a destination with `setting`. Returns the id, source and type that `library` reads.
 async fn cloudevent_attributes(library: &str, setting: &str) -> String {
-    let site = Site::new(CLOUDEVENTS_SOURCE).await;
+    let site = WorkerSite::new(CLOUDEVENTS_SOURCE).await;
     add_destination_setting(&site, setting);
     let signature = sign::hmac_sha256_hex(PROVIDER_SECRET, &[CLOUDEVENT.as_bytes()]);
     let headers = [

@@ -4,8 +4,8 @@ use super::*;
 use crate::consume::hookgate;
 
 /// Parks the keys `a`, `b` and `c`, with two events each.
-async fn three_keys() -> (Site, Worker) {
-    let site = Site::new("").await;
+async fn three_keys() -> (WorkerSite, Worker) {
+    let site = WorkerSite::new("").await;
     for id in ["a0", "b0", "c0"] {
         site.destination.refuse(&format!("{SOURCE}{id}"), 422);
     }
@@ -18,7 +18,7 @@ async fn three_keys() -> (Site, Worker) {
 }
 
 /// Runs each command and checks its exit code and that its output contains the expected text.
-async fn expect(site: &Site, steps: &[(&str, i32, &str)]) {
+async fn expect(site: &WorkerSite, steps: &[(&str, i32, &str)]) {
     for (arguments, code, expected) in steps {
         let said = said(site.path(), arguments, *code).await;
         assert!(said.contains(expected), "{arguments}: {said}");
@@ -109,7 +109,7 @@ async fn replay_waits_for_its_keys_and_names_those_that_fail_again() {
 
 #[tokio::test]
 async fn replay_follows_more_keys_than_a_page_holds() {
-    let site = Site::new("").await;
+    let site = WorkerSite::new("").await;
     for id in numbered("k", 230) {
         site.destination.refuse(&format!("{SOURCE}{id}"), 422);
         assert_eq!(site.consumed.deliver(&id, &id).await, 202);
@@ -136,8 +136,8 @@ async fn replay_follows_more_keys_than_a_page_holds() {
 
 #[tokio::test]
 async fn no_command_passes_a_senders_escapes_on_to_the_terminal() {
-    let site = Site::new("").await;
-    site.configure("[[routes]]", "[[routes]]\nsource = 'another'");
+    let site = WorkerSite::new("").await;
+    site.edit("[[routes]]", "[[routes]]\nsource = 'another'");
     let is_harmless = |said: String| {
         assert!(said.contains(r"\u202e"), "{said:?}");
         assert!(

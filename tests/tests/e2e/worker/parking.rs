@@ -2,13 +2,15 @@
 //! or unavailable.
 
 use aws_sdk_sqs::types::MessageAttributeValue;
+use hookgate_tests::assert::assert_contains;
+use hookgate_tests::poll::until;
 
 use super::*;
 use crate::consume::client::Consumer;
 
 #[tokio::test]
 async fn an_event_that_kills_its_worker_each_time_moves_to_the_backlog_and_is_parked_there() {
-    let site = Site::new("").await;
+    let site = WorkerSite::new("").await;
     site.consumed.accept(&["a0"]).await;
     // The fifth receive is the last. The backlog then allows five attempts.
     for _ in 0..4 + 5 {
@@ -19,17 +21,14 @@ async fn an_event_that_kills_its_worker_each_time_moves_to_the_backlog_and_is_pa
     site.emptied().await;
     assert_eq!(site.effects_of(""), ["b0"]);
     let listed = said(site.path(), "parked list", 0).await;
-    assert!(
-        listed.contains("5 attempts in a row were interrupted"),
-        "{listed}"
-    );
+    assert_contains(&listed, "5 attempts in a row were interrupted");
     site.json("replay --all").await;
     assert_eq!(site.effects_of("a"), ["a0", "a1"]);
 }
 
 #[tokio::test]
 async fn an_event_is_still_delivered_after_its_last_receive() {
-    let site = Site::new("").await;
+    let site = WorkerSite::new("").await;
     site.consumed.accept(&["a0", "a1"]).await;
     for _ in 0..4 {
         site.killed_at("after-receive", 0).await;
@@ -44,7 +43,7 @@ async fn an_event_is_still_delivered_after_its_last_receive() {
 async fn a_full_file_acknowledges_nothing_says_why_and_goes_on_once_there_is_room() {
     use rustix::process::{Resource, Rlimit, getrlimit, prlimit};
 
-    let site = Site::new("").await;
+    let site = WorkerSite::new("").await;
     site.destination.refuse(&format!("{SOURCE}a0"), 422);
     let mut command = tokio::process::Command::new("sh");
     command
@@ -73,19 +72,20 @@ async fn a_full_file_acknowledges_nothing_says_why_and_goes_on_once_there_is_roo
         site.logs(told).await;
     }
     assert!(
-        !page(&worker, "/metrics")
+        !worker
+            .page("/metrics")
             .await
             .contains("parking_failures_total 0")
     );
     site.logs("the parking database is open again").await;
     // Every attempt to park fails again, and the parking file cannot be read until it is reopened, so poll.
     until("each event is either parked or queued", || async {
-        let queued = site.consumed.gateway.events().await.unwrap().len();
+        let queued = site.consumed.gateway.queued().await.len();
         let listed = worker::run(site.path(), &["parked", "list", "--json"]).await;
         let listed = listed.unwrap();
         if !listed.status.success() {
             let said = String::from_utf8_lossy(&listed.stderr);
-            assert!(said.contains("File too large"), "{said}");
+            assert_contains(&said, "File too large");
             return false;
         }
         let listed: Value = serde_json::from_slice(&listed.stdout).unwrap();
@@ -113,7 +113,7 @@ async fn a_full_file_acknowledges_nothing_says_why_and_goes_on_once_there_is_roo
 
 #[tokio::test]
 async fn a_dead_letter_is_brought_home_and_retried() {
-    let site = Site::new("\n[queue.embedded]\nmax_receives = 1\n").await;
+    let site = WorkerSite::new("\n[queue.embedded]\nmax_receives = 1\n").await;
     assert_eq!(site.consumed.deliver("ann0", "ann").await, 202);
     let Consumer { sqs: client, url } = site.consumed.consumer();
     let taken = client
@@ -134,12 +134,12 @@ async fn a_dead_letter_is_brought_home_and_retried() {
         site.effects_of("ann") == ["ann0"]
     })
     .await;
-    assert!(worker.terminate().await.expect("it ends").success());
+    worker.stop().await;
 }
 
 #[tokio::test]
 async fn a_foreign_message_is_parked_whole_with_a_reason() {
-    let site = Site::beside(Consumed::at_stand_in("").await, Parking::File).await;
+    let site = WorkerSite::beside(Consumed::at_stand_in("").await, Parking::File).await;
     let Consumer { sqs, url } = site.consumed.consumer();
     let binary = MessageAttributeValue::builder()
         .data_type("Binary")
@@ -168,8 +168,8 @@ async fn a_foreign_message_is_parked_whole_with_a_reason() {
 #[tokio::test]
 async fn events_are_held_while_the_parking_is_away_and_use_up_no_receives() {
     let consumed = Consumed::start("[queue.embedded]\nmax_receives = 1\n").await;
-    let site = Site::beside(consumed, Parking::Table).await;
-    site.configure("\"3s\"", "\"8s\"");
+    let site = WorkerSite::beside(consumed, Parking::Table).await;
+    site.edit("\"3s\"", "\"8s\"");
     site.consumed.accept(&["a0", "a1"]).await;
     let _worker = site.worker("").await;
     site.logs("the parking store failed").await;

@@ -5,6 +5,7 @@
 use std::ops::Range;
 
 use hookgate_consumer::failpoint::{self as at, ALL};
+use hookgate_tests::poll::DEADLINE;
 
 use super::*;
 
@@ -37,7 +38,7 @@ fn key(n: usize) -> String {
     format!("k{n}-")
 }
 
-async fn deliver(site: &Site, numbers: Range<usize>) {
+async fn deliver(site: &WorkerSite, numbers: Range<usize>) {
     for number in numbers {
         for key in (0..KEYS).map(key) {
             assert_eq!(
@@ -49,10 +50,10 @@ async fn deliver(site: &Site, numbers: Range<usize>) {
 }
 
 /// Adds a destination that the route names before the site's own, and returns it.
-async fn earlier_destination(site: &Site) -> Destination {
+async fn earlier_destination(site: &WorkerSite) -> Destination {
     let earlier = Destination::default();
     let at = earlier.listen().await.expect("a destination");
-    site.configure(
+    site.edit(
         "to = [\"effects\"]",
         &format!("to = ['earlier', 'effects']\n[destinations.earlier]\nurl = 'http://{at}'\nallow_private = true\nsecrets = ['file:signing.key']"),
     );
@@ -60,8 +61,8 @@ async fn earlier_destination(site: &Site) -> Destination {
 }
 
 async fn story(parking: Parking, seed: u64) {
-    let site = Site::parking(parking, "[queue.embedded]\nmax_receives = 100\n").await;
-    site.configure("\"3s\"", "\"6s\"\nmax_in_flight = 20");
+    let site = WorkerSite::parking(parking, "[queue.embedded]\nmax_receives = 100\n").await;
+    site.edit("\"3s\"", "\"6s\"\nmax_in_flight = 20");
     let (earlier, mut random) = (
         earlier_destination(&site).await,
         fastrand::Rng::with_seed(seed),
@@ -128,7 +129,7 @@ async fn story(parking: Parking, seed: u64) {
     let rest = async { tokio::join!(site.json("replay --all"), deliver(&site, sent..OF_EACH)) };
     let overdue = async {
         site.processed(KEYS * OF_EACH).await;
-        tokio::time::sleep(world::DEADLINE).await;
+        tokio::time::sleep(DEADLINE).await;
     };
     tokio::select! {
         _ = rest => site.processed(KEYS * OF_EACH).await,
@@ -215,7 +216,7 @@ async fn every_event_has_its_effects_in_order_wherever_the_worker_is_killed_with
 #[tokio::test]
 async fn a_destination_that_is_done_is_not_called_again_after_a_kill_or_by_a_replay() {
     for parking in [Parking::File, Parking::Table, Parking::Database] {
-        let site = Site::parking(parking, "").await;
+        let site = WorkerSite::parking(parking, "").await;
         let earlier = earlier_destination(&site).await;
         site.consumed.accept(&["a0"]).await;
         site.destination.fall_silent_after(Some(0));

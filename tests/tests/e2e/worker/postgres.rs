@@ -8,7 +8,10 @@ mod relay;
 mod troubles;
 
 use hookgate_backends::postgres::Sql;
+use hookgate_tests::assert::assert_contains;
+use hookgate_tests::files;
 use hookgate_tests::gateway::built;
+use hookgate_tests::poll::until;
 
 use super::*;
 use crate::consume::ENVIRONMENT;
@@ -28,14 +31,14 @@ fn documented(beginning: &str) -> &'static str {
 
 /// A site whose destination is the SQL function from the guide, and whose parking store is a file.
 struct Shop {
-    site: Site,
+    site: WorkerSite,
     sql: Sql,
 }
 
 impl std::ops::Deref for Shop {
-    type Target = Site;
+    type Target = WorkerSite;
 
-    fn deref(&self) -> &Site {
+    fn deref(&self) -> &WorkerSite {
         &self.site
     }
 }
@@ -52,7 +55,7 @@ impl Shop {
     }
 
     async fn unmigrated(server: &Postgres, consumed: Consumed) -> Self {
-        let site = Site::beside(consumed, Parking::File).await;
+        let site = WorkerSite::beside(consumed, Parking::File).await;
         let (sql, file) = (
             server.database().await.expect("a database"),
             site.path().join("worker.toml"),
@@ -60,9 +63,9 @@ impl Shop {
         let before = std::fs::read_to_string(&file).expect("a file");
         let (head, _) = before.split_once("[destinations").expect("a destination");
         std::fs::write(&file, head.to_owned() + world::blocks(PAGE, "toml")[0]).expect("a file");
-        site.configure("env:DATABASE_URL", &sql.url);
-        site.configure("\"5s\"", "\"50ms\"");
-        site.configure("[parking]\ndatabase", "[parking]\n# database");
+        site.edit("env:DATABASE_URL", &sql.url);
+        site.edit("\"5s\"", "\"50ms\"");
+        site.edit("[parking]\ndatabase", "[parking]\n# database");
         Self { site, sql }
     }
 
@@ -114,7 +117,7 @@ async fn one_command_takes_the_gateways_queue_into_an_empty_database() {
     let consumed = Consumed::start("").await;
     let (directory, server) = (consumed.directory.path(), Postgres::shared());
     let listens = format!("[queue.listen]\naddress = \"{}\"", consumed.queue());
-    replace(
+    files::edit(
         &directory.join("hookgate.toml"),
         "[queue.listen]\naddress = \"127.0.0.1:0\"",
         &listens,
@@ -160,9 +163,9 @@ async fn one_command_takes_the_gateways_queue_into_an_empty_database() {
 #[tokio::test]
 async fn health_needs_no_database_even_where_that_holds_the_parking() {
     let shop = Shop::new().await;
-    shop.configure("# database", "database");
+    shop.edit("# database", "database");
     let _worker = shop.worker("").await;
-    shop.configure(&shop.sql.url, "env:NOT_SET");
+    shop.edit(&shop.sql.url, "env:NOT_SET");
     assert_eq!(said(shop.path(), "health", 0).await, "ok\n");
 }
 
@@ -195,8 +198,8 @@ async fn the_example_of_the_library_credits_once_over_a_kill_after_its_commit() 
 #[tokio::test]
 async fn old_rows_are_pruned_but_none_that_the_queue_or_the_parking_could_bring_again() {
     let shop = Shop::new().await;
-    shop.configure("# database", "database");
-    shop.configure(
+    shop.edit("# database", "database");
+    shop.edit(
         "[destinations",
         "processed_ttl = '5days'\n[horizon]\nqueue_retention = '1day'\n\
         dead_letter_retention = '1day'\nparking_age = '1day'\nretry_window = '1day'\n[destinations",
@@ -204,7 +207,7 @@ async fn old_rows_are_pruned_but_none_that_the_queue_or_the_parking_could_bring_
     let told = said(shop.path(), "check", 78).await;
     let numbers = "5days is not longer than the 30days during which an event can be redelivered: \
                    14days in the queue + 14days";
-    assert!(told.contains(numbers), "{told}");
+    assert_contains(&told, numbers);
     shop.sql
         .ask(
             "INSERT INTO hookgate.processed_events

@@ -1,37 +1,35 @@
 //! Tests reloading `worker.toml` in a running `hookgate-worker`.
 
+use hookgate_tests::assert::assert_contains;
+use hookgate_tests::poll::until;
 use rustix::process::Signal;
 
 use super::*;
 
 async fn counts(worker: &Worker, result: &str, count: u32) {
     let line = format!("hookgate_worker_reloads_total{{result=\"{result}\"}} {count}\n");
-    until(&line, async || {
-        page(worker, "/metrics").await.contains(&line)
-    })
-    .await;
+    worker.until_page("/metrics", &line).await;
 }
 
 #[tokio::test]
 async fn sighup_reloads_the_destinations_and_a_bad_change_keeps_the_old_ones() {
-    let site = Site::new("").await;
-    site.configure("[admin]", "[reload]\nwatch = '0s'\n[admin]");
-    site.configure("attempts = 3", "");
+    let site = WorkerSite::new("").await;
+    site.edit("[admin]", "[reload]\nwatch = '0s'\n[admin]");
+    site.edit("attempts = 3", "");
     let worker = site.worker("").await;
     site.destination.refuse("/acme/orders a0", 503);
     site.consumed.deliver("a0", "a").await;
     site.logs("an attempt failed").await;
 
-    site.configure("to = [\"effects\"]", "to = [\"efects\"]");
+    site.edit("to = [\"effects\"]", "to = [\"efects\"]");
     worker.signal(Signal::HUP).expect("a signal");
     counts(&worker, "refused", 1).await;
-    assert!(
-        page(&worker, "/metrics")
-            .await
-            .contains("hookgate_worker_reload_refused 1")
+    assert_contains(
+        &worker.page("/metrics").await,
+        "hookgate_worker_reload_refused 1",
     );
     for part in ["worker.toml:", "did you mean `effects`?"] {
-        assert!(site.log().contains(part), "{}", site.log());
+        assert_contains(&site.log(), part);
     }
     site.consumed.deliver("b0", "b").await;
     until("the old route works", async || {
@@ -44,23 +42,23 @@ async fn sighup_reloads_the_destinations_and_a_bad_change_keeps_the_old_ones() {
         "http://{}/",
         successor.listen().await.expect("a destination")
     );
-    site.configure("efects", "effects");
-    site.configure(&site.url, &url);
-    site.configure("\"3s\"", "\"4s\"");
+    site.edit("efects", "effects");
+    site.edit(&site.url, &url);
+    site.edit("\"3s\"", "\"4s\"");
     worker.signal(Signal::HUP).expect("a signal");
     counts(&worker, "taken", 1).await;
     site.emptied().await;
     assert_eq!(successor.called(), ["/acme/orders a0"]);
     site.logs("changes in [queue] take effect at the next start")
         .await;
-    assert!(worker.terminate().await.expect("it ends").success());
+    worker.stop().await;
 }
 
 #[tokio::test]
 async fn a_changed_file_or_secret_is_reloaded_without_a_signal() {
-    let site = Site::new("").await;
-    let write = |text| std::fs::write(site.path().join("header.key"), text).expect("a file");
-    site.configure("[admin]", "[reload]\nwatch = '50ms'\n[admin]");
+    let site = WorkerSite::new("").await;
+    let write = |text| site.write("header.key", text);
+    site.edit("[admin]", "[reload]\nwatch = '50ms'\n[admin]");
     let worker = site.worker("").await;
     write("first");
     let owned = format!(
@@ -68,7 +66,7 @@ async fn a_changed_file_or_secret_is_reloaded_without_a_signal() {
          [[tenants.acme.routes]]\nto = ['own']\n[[routes]]\ntenant = 'other'",
         site.url
     );
-    site.configure("[[routes]]", &owned);
+    site.edit("[[routes]]", &owned);
     for (count, value) in [(1, "first"), (2, "second")] {
         write(value);
         counts(&worker, "taken", count).await;
@@ -87,16 +85,16 @@ async fn a_changed_file_or_secret_is_reloaded_without_a_signal() {
 
 #[tokio::test]
 async fn a_worker_without_a_file_logs_sighup_and_keeps_running() {
-    let site = Site::new("").await;
+    let site = WorkerSite::new("").await;
     let listener = format!(
         "[queue.listen]\naddress = '{}'\naccess_keys.worker = 'file:access.key'\n",
         site.consumed.queue()
     );
-    std::fs::write(site.path().join("hookgate.toml"), listener).expect("a file");
+    site.write("hookgate.toml", listener);
     let worker = Worker::start_with(site.path(), &["--to", &site.url], &[])
         .await
         .expect("it starts");
     worker.signal(Signal::HUP).expect("a signal");
     site.logs("SIGHUP is ignored").await;
-    assert!(worker.terminate().await.expect("it ends").success());
+    worker.stop().await;
 }

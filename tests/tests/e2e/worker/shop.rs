@@ -6,6 +6,7 @@ use std::process::Stdio;
 
 use hookgate_backends::redis::Redis;
 use hookgate_tests::gateway::built;
+use hookgate_tests::poll::until;
 use hookgate_tests::raw::{self, Answer};
 use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
@@ -233,10 +234,10 @@ async fn the_cookie_alone_is_enough_a_bad_one_is_no_error_and_without_servers_th
 
 #[tokio::test]
 async fn a_payment_by_webhook_shows_as_soon_as_the_worker_is_done() {
-    let (servers, site) = (Servers::start(), Site::new("").await);
+    let (servers, site) = (Servers::start(), WorkerSite::new("").await);
     let shop = servers.shop().await;
-    site.configure(&site.url, &format!("http://{}/hooks", shop.address));
-    site.configure("attempts = 3", "attempts = 100");
+    site.edit(&site.url, &format!("http://{}/hooks", shop.address));
+    site.edit("attempts = 3", "attempts = 100");
     let _worker = site.worker("").await;
     let paid = pay_and_reload(&shop, async |paid| {
         let amount = r#"","amount":10,"rest":""#;
@@ -275,10 +276,10 @@ async fn a_payment_by_webhook_shows_as_soon_as_the_worker_is_done() {
 
 #[tokio::test]
 async fn a_webhook_that_comes_again_after_a_kill_is_committed_anew_and_paid_once() {
-    let (servers, site) = (Servers::start(), Site::new("").await);
+    let (servers, site) = (Servers::start(), WorkerSite::new("").await);
     let shop = servers.shop().await;
-    site.configure(&site.url, &format!("http://{}/hooks", shop.address));
-    site.configure("attempts = 3", "attempts = 100");
+    site.edit(&site.url, &format!("http://{}/hooks", shop.address));
+    site.edit("attempts = 3", "attempts = 100");
     let amount = r#"","amount":10,"rest":""#;
     assert_eq!(site.consumed.deliver_noted("1", "ann", amount).await, 202);
     site.killed_at("after-effect", 0).await;

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use data_encoding::HEXLOWER;
 use hookgate_tests::gateway::{self, Gateway};
 use hookgate_tests::http_server::{MockServer, RecordedRequest};
+use hookgate_tests::poll::until_zero;
 use hookgate_tests::provider::{Answer, Connection, Signed};
 use hookgate_tests::sign;
 use ring::digest::{SHA256, digest};
@@ -139,8 +140,7 @@ impl Installation {
     }
 
     pub async fn deliver(&self, request: &Signed) -> Answer {
-        let mut connection = Connection::to(self.gateway().ingress);
-        connection.deliver(request).await.unwrap()
+        self.gateway().send(request).await
     }
 
     /// Sends the event `KEY-NUMBER`. The second event of each key is too large for the queue.
@@ -159,15 +159,10 @@ impl Installation {
 
     /// Sends a request such as `GET tenants` to the management API.
     pub async fn api_as(&self, token: &str, line: &str, body: Value) -> Answer {
-        let (method, path) = line.split_once(' ').unwrap();
-        let request = Signed {
-            method: method.into(),
-            target: format!("/api/v1/{path}"),
-            headers: vec![("authorization".into(), format!("Bearer {token}"))],
-            body: body.to_string().into(),
-        };
-        let mut connection = Connection::to(self.gateway().api.unwrap());
-        connection.deliver(&request).await.unwrap()
+        let request = Signed::api(token, line, body.to_string());
+        Connection::to(self.gateway().api.unwrap())
+            .send(&request)
+            .await
     }
 
     /// Like [`Self::api_as`] with the admin token. Expects success, and returns the body.
@@ -188,7 +183,7 @@ impl Installation {
     }
 
     pub async fn queued(&self) -> Vec<Value> {
-        self.gateway().events().await.unwrap()
+        self.gateway().queued().await
     }
 
     /// Waits until the queue is empty, and these numbers of events are in backlogs and parked.
@@ -199,7 +194,7 @@ impl Installation {
             items.map(|item| item[field].as_u64().unwrap()).sum()
         };
         let what = format!("events differ from 0 queued, {waiting} waiting and {parked} parked");
-        world::until_zero(&what, || async {
+        until_zero(&what, || async {
             let queued = self.queued().await.len();
             let stored = total("GET backlogs", "events").await.abs_diff(waiting)
                 + total("GET parked", "count").await.abs_diff(parked);

@@ -5,6 +5,7 @@ use std::path::Path;
 use futures_util::future::join_all;
 use hookgate_tests::gateway::command;
 use hookgate_tests::http_server::RecordedRequest;
+use hookgate_tests::poll::until;
 use serde_json::{Map, Value, json};
 use tokio::process::Command;
 
@@ -14,7 +15,7 @@ use crate::compatibility::deployment::{
     ORDERS_SECRET, ParkingStore, release_directory, write_json,
 };
 use crate::compatibility::{files, openapi};
-use crate::world::{self, until};
+use crate::world;
 
 /// The commands and requests whose results are recorded, in addition to each event's timeline.
 const QUERIES: [&str; 17] = [

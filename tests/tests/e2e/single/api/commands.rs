@@ -30,7 +30,7 @@ const COMMANDS: &str = r#"
     2 | tenants delete acme | --yes"#;
 
 /// Starts a gateway whose API has a fixed port, which the commands find in the file. It uses TLS.
-async fn start() -> (Site, Gateway) {
+async fn start() -> (SingleSite, Gateway) {
     let (site, made) = (
         site_with(""),
         rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap(),
@@ -73,10 +73,8 @@ async fn commands_onboard_change_and_delete_a_tenant() {
         application.mock.calls() == 3
     })
     .await;
-    assert_contains(
-        &site.run("tenants delete acme --yes", 0).await,
-        "acme  deleting",
-    );
+    site.expect("tenants delete acme --yes", 0, "acme  deleting")
+        .await;
 }
 
 #[tokio::test]
@@ -84,14 +82,10 @@ async fn another_address_gets_only_the_token_that_is_given_for_it() {
     let site = site_with("");
     let gateway = site.serve().await;
     let api = format!("--api http://{}/api/v1/", gateway.api.unwrap());
-    assert_contains(
-        &site.run("tenants list", 1).await,
-        "no [api] section with a fixed port",
-    );
-    assert_contains(
-        &site.run(&format!("tenants list {api}"), 1).await,
-        "the API needs a token",
-    );
+    site.expect("tenants list", 1, "no [api] section with a fixed port")
+        .await;
+    site.expect(&format!("tenants list {api}"), 1, "the API needs a token")
+        .await;
     assert!(
         !site
             .run(&format!("tenants list {api} --token {ADMIN}"), 1)
@@ -108,26 +102,16 @@ async fn another_address_gets_only_the_token_that_is_given_for_it() {
         .await;
     site.write("tenant.key", created["secret"].as_str().unwrap());
     let tenant = format!("{api} --token file:tenant.key");
-    assert_contains(
-        &site.run(&format!("tenants show acme {tenant}"), 0).await,
-        "state = active",
-    );
-    assert_contains(
-        &site.run(&format!("tokens list {tenant}"), 1).await,
-        "may not do this",
-    );
+    site.expect(&format!("tenants show acme {tenant}"), 0, "state = active")
+        .await;
+    site.expect(&format!("tokens list {tenant}"), 1, "may not do this")
+        .await;
     let id = created["token"]["id"].as_str().unwrap();
-    assert_contains(
-        &site
-            .run(&format!("tokens list --tenant acme {admin}"), 0)
-            .await,
-        id,
-    );
+    site.expect(&format!("tokens list --tenant acme {admin}"), 0, id)
+        .await;
     site.run(&format!("tokens revoke {id} {admin}"), 0).await;
-    assert_contains(
-        &site.run(&format!("tenants show acme {tenant}"), 1).await,
-        "revoked",
-    );
+    site.expect(&format!("tenants show acme {tenant}"), 1, "revoked")
+        .await;
 }
 
 #[tokio::test]
@@ -153,8 +137,10 @@ async fn deleting_a_route_warns_of_its_waiting_events() {
         .await;
     let output = site.run("routes delete acme/all", 0).await;
     assert!(!output.contains("parked"), "{output}");
-    assert_contains(
-        &site.run("routes delete acme/second", 0).await,
+    site.expect(
+        "routes delete acme/second",
+        0,
         "will be parked: up to 1 event for `acme/app`",
-    );
+    )
+    .await;
 }

@@ -30,10 +30,12 @@ async fn a_reload_keeps_the_tenants_of_the_api_and_cannot_take_their_names_or_ke
             )
             .await
     );
-    assert_contains(
-        &site.run("check", 78).await,
+    site.expect(
+        "check",
+        78,
         "tenants.acme: the management API also defines this tenant",
-    );
+    )
+    .await;
     let moved = format!(
         "{API}database = 'main'\n[databases.main]\nurl = 'postgres://nobody@127.0.0.1:{}/none'\n",
         world::port()
@@ -43,10 +45,8 @@ async fn a_reload_keeps_the_tenants_of_the_api_and_cannot_take_their_names_or_ke
     site.write("new.key", "the second encryption key of the tests");
     let with_keys = |keys| API.replace("'file:encryption.key'", keys);
     assert!(!site.reload(&gateway, &with_keys("'file:new.key'")).await);
-    assert_contains(
-        &site.run("check", 78).await,
-        "is missing, but encrypts tenants: 1",
-    );
+    site.expect("check", 78, "is missing, but encrypts tenants: 1")
+        .await;
 
     assert!(
         site.reload(
@@ -55,7 +55,7 @@ async fn a_reload_keeps_the_tenants_of_the_api_and_cannot_take_their_names_or_ke
         )
         .await
     );
-    assert_contains(&site.run("check", 0).await, "still encrypts tenants: 1");
+    site.expect("check", 0, "still encrypts tenants: 1").await;
     client
         .expect("POST encryption-keys/reencrypt", json!({}), 200)
         .await;
@@ -110,7 +110,7 @@ async fn a_worker_that_a_reload_starts_knows_the_tenants_of_the_api() {
         application.url
     );
     assert!(site.reload(&gateway, &format!("{API}{all}")).await);
-    dequeued(&gateway).await;
+    gateway.until_dequeued().await;
     application.receives(&["acme a1"]).await;
 }
 
@@ -118,7 +118,7 @@ async fn a_worker_that_a_reload_starts_knows_the_tenants_of_the_api() {
 async fn check_names_the_mistakes_in_the_section() {
     let site = site_with("");
     site.write("short.key", "short");
-    assert_contains(&site.run("check", 0).await, "no problems");
+    site.expect("check", 0, "no problems").await;
     assert!(!site.path().join("control").exists());
     for (keys, code, expected) in [
         ("", 78, "api.encryption_keys: this key is required"),
@@ -154,7 +154,7 @@ async fn check_names_the_mistakes_in_the_section() {
         ),
     ] {
         site.configure(&format!("[api]\n{keys}\n"));
-        assert_contains(&site.run("check --offline", code).await, expected);
+        site.expect("check --offline", code, expected).await;
     }
 }
 

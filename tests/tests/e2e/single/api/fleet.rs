@@ -1,6 +1,7 @@
 //! Tests several processes that share a control store in PostgreSQL.
 
 use hookgate_backends::postgres::Postgres;
+use hookgate_tests::poll::until_zero;
 use hookgate_tests::worker::Worker;
 
 use super::*;
@@ -25,7 +26,7 @@ async fn events_follow_their_sources_at_once(rounds: usize) {
             send(&gateways[1], &tenant, "b")
         );
     }
-    world::until_zero("the events arrive", async || {
+    until_zero("the events arrive", async || {
         2 * rounds - application.mock.effects().len()
     })
     .await;
@@ -79,13 +80,11 @@ async fn running_and_restarted_gateways_accept_and_deliver_while_postgres_is_sto
         503
     );
     assert_eq!(status(&gateway, "Not/a-name", SECRET, "a").await, 404);
-    let readiness = page(&gateway, "/readyz").await;
+    let readiness = gateway.page("/readyz").await;
     assert_contains(&readiness, "\"ready\":true");
     assert_contains(&readiness, "the control store cannot be read");
-    assert_contains(
-        &site.run("check", 0).await,
-        "the control store cannot be used",
-    );
+    site.expect("check", 0, "the control store cannot be used")
+        .await;
 }
 
 #[tokio::test]
@@ -111,9 +110,7 @@ async fn a_worker_that_is_cut_off_holds_the_events_of_a_changed_tenant_and_deliv
         command.args(["serve", "--role", name]).env("DATABASE", url);
         command
     };
-    let gateway = Gateway::spawn(serve("gateway", &database.url), site.path())
-        .await
-        .unwrap();
+    let gateway = Gateway::launch(serve("gateway", &database.url), site.path()).await;
     let client = Client::of(&gateway);
     client.onboard("acme", &old).await;
     client.onboard("other", &other).await;
@@ -146,14 +143,14 @@ async fn a_worker_that_is_cut_off_holds_the_events_of_a_changed_tenant_and_deliv
     }
     send(&gateway, "other", "x1").await;
     other.receives(&["other x1"]).await;
-    dequeued(&gateway).await;
+    gateway.until_dequeued().await;
     assert_eq!((old.mock.calls(), new.mock.calls()), (0, 0));
 
     database.ask(&format!("ALTER ROLE {role} LOGIN")).await;
     for id in &ids[27..] {
         send(&gateway, "acme", id).await;
     }
-    world::until_zero("the events arrive", async || {
+    until_zero("the events arrive", async || {
         ids.len() - new.mock.effects().len()
     })
     .await;
@@ -188,7 +185,7 @@ async fn a_machine_that_was_down_during_a_deletion_removes_its_own_data() {
         client.expect("GET tenants/acme", json!({}), 200).await["state"] == "deleted"
     })
     .await;
-    assert_contains(&site.run("parked list", 0).await, "acme.orders.p");
+    site.expect("parked list", 0, "acme.orders.p").await;
     let _gateway = site.serve().await;
     site.logs("the data of a deleted tenant has been removed")
         .await;

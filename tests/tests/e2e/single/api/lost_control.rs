@@ -8,7 +8,7 @@ use super::*;
 const RUNBOOK: &str = include_str!("../../../../../docs/operations/runbook.md");
 
 /// Runs the only command of the section that contains `words`.
-async fn follow_runbook(site: &Site, database: &Sql, words: &str) {
+async fn follow_runbook(site: &SingleSite, database: &Sql, words: &str) {
     let (_, rest) = RUNBOOK
         .split_once("\n## The control store is lost\n")
         .unwrap();
@@ -20,15 +20,13 @@ async fn follow_runbook(site: &Site, database: &Sql, words: &str) {
         gateway::built("hookgate"),
     ];
     let path = std::env::join_paths(programs.iter().filter_map(|program| program.parent()));
-    let output = Command::new("/bin/sh")
+    let mut program = Command::new("/bin/sh");
+    program
         .args(["-c", command])
         .current_dir(site.path())
         .env("PATH", path.unwrap())
-        .env("DATABASE_URL", &database.url)
-        .output()
-        .await
-        .unwrap();
-    assert!(output.status.success(), "{command}: {output:?}");
+        .env("DATABASE_URL", &database.url);
+    cli::expect(&mut program, 0).await;
 }
 
 async fn replace_with_empty(Sql { name, .. }: &Sql) -> Sql {
@@ -41,7 +39,7 @@ async fn replace_with_empty(Sql { name, .. }: &Sql) -> Sql {
 }
 
 async fn reports(gateway: &Gateway, text: &str) {
-    until(text, async || page(gateway, "/readyz").await.contains(text)).await;
+    until(text, async || gateway.page("/readyz").await.contains(text)).await;
 }
 
 async fn recovers(gateway: &Gateway) {
@@ -82,10 +80,10 @@ async fn a_database_with_all_stores_is_restored_while_processes_run() {
     reports(&gateway, "the control store is missing").await;
     send(&gateway, "acme", "a2").await;
     site.logs("the history cannot be written").await;
-    assert_contains(&site.run("migrate", 1).await, "nothing was migrated");
+    site.expect("migrate", 1, "nothing was migrated").await;
     let new_site = site_with(&format!("destinations = false\n{sections}"));
     let new = new_site.serve().await;
-    assert_contains(&page(&new, "/readyz").await, "\"ready\":false");
+    assert_contains(&new.page("/readyz").await, "\"ready\":false");
     assert_eq!(status(&new, "acme/orders", SECRET, "b").await, 503);
     Client::of(&new)
         .expect("PUT tenants/new", json!({}), 503)
@@ -114,10 +112,8 @@ async fn a_database_with_all_stores_is_restored_while_processes_run() {
         "history search",
         "stores accept-loss control",
     ] {
-        assert_contains(
-            &site.run(command, 1).await,
-            "has not been restored completely",
-        );
+        site.expect(command, 1, "has not been restored completely")
+            .await;
     }
 }
 
@@ -138,10 +134,10 @@ async fn a_fleet_keeps_its_tenants_until_the_store_is_restored_or_given_up() {
     send(&gateway, "acme", "a1").await;
     application.receives(&["acme a1"]).await;
     assert_eq!(status(&gateway, "nobody/orders", SECRET, "a").await, 503);
-    assert_eq!(gateway.metric("hookgate_control_lost").await.unwrap(), 1);
+    gateway.assert_metric("hookgate_control_lost", 1).await;
     site.logs("the control store is missing").await;
     for report in [
-        page(&gateway, "/readyz").await,
+        gateway.page("/readyz").await,
         site.run("check", 0).await,
         site.run("status", 0).await,
         console_overview(&gateway).await,

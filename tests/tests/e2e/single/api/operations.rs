@@ -45,7 +45,7 @@ fn column<'a>(list: &'a Value, pointer: &str) -> Vec<&'a str> {
 
 /// Two tenants with an application each, whose events also go to a global destination.
 struct Platform {
-    site: Site,
+    site: SingleSite,
     gateway: Gateway,
     worker: Option<Worker>,
     own: Application,
@@ -79,7 +79,7 @@ impl Platform {
         };
         let (gateway, worker) = if database.is_some() {
             site.run("migrate", 0).await;
-            let gateway = Gateway::spawn(serve("gateway"), site.path()).await.unwrap();
+            let gateway = Gateway::launch(serve("gateway"), site.path()).await;
             (
                 gateway,
                 Some(Worker::spawn(serve("worker"), site.path()).await.unwrap()),
@@ -116,7 +116,7 @@ impl Platform {
                         .refuse(&format!("/{tenant}/orders {id}"), 422);
                 }
                 let order = world::order(&format!("{tenant}/orders"), SECRET, id, key, "");
-                assert_eq!(status_of(&self.gateway, &order).await, 202);
+                self.gateway.assert_status(&order, 202).await;
             }
         }
         self.admin
@@ -240,7 +240,7 @@ impl Platform {
                 .await,
             foreign
         );
-        assert_contains(&self.site.run("parked audit", 0).await, "portal (token ");
+        self.site.expect("parked audit", 0, "portal (token ").await;
     }
 
     async fn a_replay_reaches_only_the_tenants_destination(&self) {
@@ -466,7 +466,7 @@ async fn the_parked_keys_of_other_tenants_do_not_show_in_the_pages() {
         // These keys become digests, which all tenants share one range for.
         for key in (0..keys).map(|n| format!("é{n}")) {
             let order = world::order(&format!("{name}/orders"), SECRET, &key[2..], &key, "");
-            assert_eq!(status_of(gateway, &order).await, 202);
+            gateway.assert_status(&order, 202).await;
         }
     }
     emptied(gateway).await;
@@ -500,7 +500,7 @@ async fn a_tenant_token_can_retry_but_not_remove_the_events_of_its_pause() {
     let tenant = Caller(client, token["secret"].as_str().unwrap().into());
     client.set_state("acme", "paused").await;
     send(&gateway, "acme", "a1").await;
-    dequeued(&gateway).await;
+    gateway.until_dequeued().await;
     // Without a route, the event is parked where it has waited.
     client
         .expect("DELETE tenants/acme/routes/all", json!({}), 204)

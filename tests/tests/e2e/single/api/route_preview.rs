@@ -2,7 +2,7 @@
 
 use super::*;
 
-fn record(site: &Site, secret: &str, id: &str) {
+fn record(site: &SingleSite, secret: &str, id: &str) {
     let order = world::order("acme/orders", secret, id, "a", "");
     let headers: std::collections::BTreeMap<_, _> = order.headers.into_iter().collect();
     let recording = json!([{
@@ -19,10 +19,10 @@ async fn a_recorded_delivery_is_authenticated_filtered_and_rendered_but_not_sent
     let template =
         r#"template = { format = "text", body = "\u001b[2J{{ body.id }} at {{ event.time }}" }"#;
     let tenant = application.tenant("acme", template);
-    let site = Site::new(&format!("{tenant}when = \"body.id == 'a1'\"\n"));
-    assert_contains(&site.run(TEST, 1).await, "order.json");
+    let site = SingleSite::new(&format!("{tenant}when = \"body.id == 'a1'\"\n"));
+    site.expect(TEST, 1, "order.json").await;
     record(&site, "another secret of the provider", "a1");
-    assert_contains(&site.run(TEST, 1).await, "the plugin rejects it");
+    site.expect(TEST, 1, "the plugin rejects it").await;
     record(&site, SECRET, "a2");
     assert_eq!(site.json(TEST).await["routes"][0]["result"], "filtered");
 
@@ -33,9 +33,9 @@ async fn a_recorded_delivery_is_authenticated_filtered_and_rendered_but_not_sent
     assert!(!printed.contains('\u{1b}'), "{printed:?}");
 
     site.configure(&application.tenant("acme", "template.path = '/{{ body.missing }}'"));
-    assert_contains(&site.run(TEST, 1).await, "parked: the template failed");
+    site.expect(TEST, 1, "parked: the template failed").await;
     site.configure(&format!("{tenant}type = 'hmac.other'\n"));
-    assert_contains(&site.run(TEST, 1).await, "no route matches it");
+    site.expect(TEST, 1, "no route matches it").await;
     assert_eq!(application.mock.calls(), 0);
 }
 

@@ -7,11 +7,12 @@ use super::*;
 const SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/management");
 
 /// Runs a script with the URL of the API's listener and `arguments`, and expects it to succeed.
-async fn run_script(site: &Site, gateway: &Gateway, script: &str, arguments: &[&str]) {
+async fn run_script(site: &SingleSite, gateway: &Gateway, script: &str, arguments: &[&str]) {
     let installed = hookgate_backends::installed("management")
         .expect("the OpenAPI tools are not installed: `make backends`");
     let python = installed.join("venv/bin/python");
-    let output = Command::new(python)
+    let mut program = Command::new(python);
+    program
         .arg(Path::new(SCRIPTS).join(script))
         .arg(format!("http://{}", gateway.api.unwrap()))
         .args(arguments)
@@ -19,16 +20,8 @@ async fn run_script(site: &Site, gateway: &Gateway, script: &str, arguments: &[&
         // The order of Python's sets must not vary between runs.
         .env("PYTHONHASHSEED", "0")
         .current_dir(site.path())
-        .kill_on_drop(true)
-        .output()
-        .await
-        .unwrap();
-    let text = [output.stdout, output.stderr].concat();
-    assert!(
-        output.status.success(),
-        "{script}: {}",
-        String::from_utf8_lossy(&text)
-    );
+        .kill_on_drop(true);
+    cli::expect(&mut program, 0).await;
 }
 
 #[tokio::test]

@@ -4,6 +4,7 @@ use std::collections::HashMap;
 
 use aws_sdk_dynamodb::types::AttributeValue;
 use hookgate_backends::postgres::{self, Postgres, Sql};
+use hookgate_tests::poll::DEADLINE;
 use tokio::process::Command;
 
 use super::*;
@@ -17,7 +18,7 @@ const IN_POSTGRES: &str = "[parking]\ndatabase = 'main'\n[history]\ndatabase = '
 /// An installation whose control store is in PostgreSQL.
 struct Installation {
     remote: RemoteSite,
-    site: Site,
+    site: SingleSite,
     database: Sql,
     application: Application,
 }
@@ -32,8 +33,8 @@ impl Installation {
             shared(&database.url),
             global(&application)
         );
-        let site = Site {
-            directory: remote.directory(&remote.direct(), &sections),
+        let site = SingleSite {
+            site: Site::for_gateway(remote.directory(&remote.direct(), &sections), &ENVIRONMENT),
             head: String::new(),
         };
         site.write("admin.key", ADMIN);
@@ -55,7 +56,7 @@ impl Installation {
     }
 
     async fn run(&self, arguments: &str, code: i32) -> String {
-        let output = tokio::time::timeout(world::DEADLINE, self.command(arguments).output());
+        let output = tokio::time::timeout(DEADLINE, self.command(arguments).output());
         let output = output.await.unwrap().unwrap();
         assert_eq!(output.status.code(), Some(code), "{arguments}: {output:?}");
         String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
@@ -63,9 +64,7 @@ impl Installation {
 
     async fn serve(&self) -> Gateway {
         self.site.write("log", "");
-        Gateway::spawn(self.command("serve"), self.site.path())
-            .await
-            .unwrap()
+        Gateway::launch(self.command("serve"), self.site.path()).await
     }
 
     async fn has_row(&self, rows: &str) {
@@ -100,7 +99,9 @@ impl Installation {
     }
 
     async fn delivers(&self, gateway: &Gateway) {
-        assert_eq!(status_of(gateway, &self.remote.order("a1", "a")).await, 202);
+        gateway
+            .assert_status(&self.remote.order("a1", "a"), 202)
+            .await;
         until("the event arrives", async || {
             self.application.mock.calls() > 0
         })
@@ -114,8 +115,7 @@ impl Installation {
             .arg("-d")
             .arg(&self.database.url)
             .args(arguments);
-        let output = command.output().await.unwrap();
-        assert!(output.status.success(), "{output:?}");
+        cli::expect(&mut command, 0).await;
     }
 
     async fn dump(&self, schema: &str) {

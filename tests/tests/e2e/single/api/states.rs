@@ -18,7 +18,7 @@ async fn the_events_of_a_paused_or_disabled_tenant_wait_and_delay_nobody_else() 
     for id in ["a1", "a2"] {
         send(&gateway, "acme", id).await;
     }
-    dequeued(&gateway).await;
+    gateway.until_dequeued().await;
     client.set_state("acme", "disabled").await;
     assert_eq!(status(&gateway, "acme/orders", SECRET, "a3").await, 404);
     gateway.kill().await.unwrap();
@@ -52,9 +52,9 @@ async fn deleting_a_tenant_removes_its_parked_events_backlog_and_history_and_not
     }
     client.set_state("acme", "paused").await;
     send(&gateway, "acme", "w1").await;
-    dequeued(&gateway).await;
+    gateway.until_dequeued().await;
     site.run("destinations pause acme/app", 0).await;
-    assert_contains(&site.run("parked list", 0).await, "acme.orders.p");
+    site.expect("parked list", 0, "acme.orders.p").await;
     site.finds("--tenant acme", &["p1", "w1"]).await;
 
     assert_eq!(
@@ -74,7 +74,7 @@ async fn deleting_a_tenant_removes_its_parked_events_backlog_and_history_and_not
     site.finds("--tenant acme-2", &["p1"]).await;
     site.finds("--tenant acme", &[]).await;
     assert_eq!(
-        page(&gateway, "/destinations").await,
+        gateway.page("/destinations").await,
         "acme-2/app  active\narchive  active\n"
     );
     archive.receives(&["acme p1", "acme-2 p1"]).await;
@@ -87,7 +87,7 @@ async fn the_queued_events_of_a_deleted_tenant_are_discarded() {
     let site = site_with(&global(&archive));
     let mut command = gateway::command(site.path());
     command.args(["serve", "--role", "gateway"]);
-    let gateway = Gateway::spawn(command, site.path()).await.unwrap();
+    let gateway = Gateway::launch(command, site.path()).await;
     for tenant in ["acme", "other"] {
         Client::of(&gateway).onboard(tenant, &application).await;
         send(&gateway, tenant, "a1").await;
@@ -118,7 +118,7 @@ async fn the_time_of_a_pause_does_not_count_for_max_age() {
     application.mock.refuse("/acme/orders a1", 503);
     client.onboard("acme", &application).await;
     send(&gateway, "acme", "a1").await;
-    dequeued(&gateway).await;
+    gateway.until_dequeued().await;
     client.set_state("acme", "paused").await;
     tokio::time::sleep(max_age).await;
 

@@ -7,11 +7,12 @@
 use std::fs;
 use std::path::PathBuf;
 
-use futures_util::{FutureExt as _, StreamExt as _, stream};
-
-use super::*;
 use Fault::{BitChanged, Empty, Foreign, Missing, Older, Truncated};
 use Remedy::{AcceptLoss, NotNeeded, Repair, Restore};
+use futures_util::{FutureExt as _, StreamExt as _, stream};
+use hookgate_tests::files;
+
+use super::*;
 
 #[derive(Debug, Clone, Copy)]
 enum Fault {
@@ -81,11 +82,11 @@ fn note(id: &str) -> String {
 
 async fn send_order(gateway: &Gateway, id: &str) {
     let order = world::order("acme/orders", SECRET, id, "a", &note(id));
-    assert_eq!(status_of(gateway, &order).await, 202);
+    gateway.assert_status(&order, 202).await;
 }
 
 /// Returns a stopped installation with the backups `older` and `latest`.
-async fn prepare() -> Site {
+async fn prepare() -> SingleSite {
     let site = site_with(SECTIONS);
     for (id, tenant) in [("a1", "acme"), ("a2", "later")] {
         let gateway = site.serve().await;
@@ -95,7 +96,7 @@ async fn prepare() -> Site {
             .create(&format!("{tenant}/sources/orders"), orders())
             .await;
         send_order(&gateway, id).await;
-        dequeued(&gateway).await;
+        gateway.until_dequeued().await;
         gateway.terminate().await.unwrap();
         if id == "a1" {
             site.run("backup older", 0).await;
@@ -103,7 +104,7 @@ async fn prepare() -> Site {
     }
     let mut command = gateway::command(site.path());
     command.args(["serve", "--role", "gateway"]);
-    let gateway = Gateway::spawn(command, site.path()).await.unwrap();
+    let gateway = Gateway::launch(command, site.path()).await;
     send_order(&gateway, "a3").await;
     send_order(&gateway, "a4").await;
     gateway.terminate().await.unwrap();
@@ -111,18 +112,8 @@ async fn prepare() -> Site {
     site
 }
 
-fn files(path: &Path) -> Vec<PathBuf> {
-    if path.is_file() {
-        return vec![path.to_owned()];
-    }
-    let entries = fs::read_dir(path).into_iter().flatten();
-    entries
-        .flat_map(|entry| files(&entry.unwrap().path()))
-        .collect()
-}
-
 fn copy(from: &Path, to: &Path) {
-    for file in files(from) {
+    for file in files::walk(from) {
         let target = to.join(file.strip_prefix(from).unwrap());
         fs::create_dir_all(target.parent().unwrap()).unwrap();
         fs::copy(file, target).unwrap();
@@ -139,7 +130,7 @@ fn damage(directory: &Path, store: &str, fault: Fault) {
         _ => b"CREATE TABLE events",
     };
     let mut is_changed = false;
-    for file in files(directory) {
+    for file in files::walk(directory) {
         let mut bytes = fs::read(&file).unwrap();
         match (
             fault,
@@ -181,7 +172,11 @@ async fn resume(gateway: &Gateway, application: &Application) {
 }
 
 /// Returns the error of a start, or else the log once it names the cause.
-async fn report(site: &Site, application: &Application, (store, _, cause, ..): FaultRow) -> String {
+async fn report(
+    site: &SingleSite,
+    application: &Application,
+    (store, _, cause, ..): FaultRow,
+) -> String {
     let gateway = match Gateway::start(site.path(), &ENVIRONMENT).await {
         Ok(gateway) => gateway,
         Err(error) if matches!(store, "data" | "parking") => return error.to_string(),
@@ -198,7 +193,7 @@ async fn report(site: &Site, application: &Application, (store, _, cause, ..): F
     site.log()
 }
 
-async fn run_row(site: &Site, own: &Path, foreign: &Path, row: FaultRow) {
+async fn run_row(site: &SingleSite, own: &Path, foreign: &Path, row: FaultRow) {
     let (store, fault, cause, remedy, delivered) = row;
     for name in STORES {
         let from = match (name == store).then_some(fault) {

@@ -5,7 +5,7 @@ use super::*;
 /// Sends an order whose type is its id. All orders have the same key.
 async fn send_typed(gateway: &Gateway, id: &str) {
     let order = world::order("acme/orders", SECRET, id, "customer", id);
-    assert_eq!(status_of(gateway, &order).await, 202);
+    gateway.assert_status(&order, 202).await;
 }
 
 /// Creates a tenant whose orders have types, and which subscribes to parked keys.
@@ -84,11 +84,11 @@ async fn a_tenant_is_warned_and_notified_of_unrouted_types_and_repairs_their_key
     change("retry").await;
     application.receives(&["acme paid"]).await;
     send_typed(&gateway, "viewed").await;
-    dequeued(&gateway).await;
+    gateway.until_dequeued().await;
     client.set_state("acme", "paused").await;
     send_typed(&gateway, "held").await;
     send_typed(&gateway, "sent").await;
-    dequeued(&gateway).await;
+    gateway.until_dequeued().await;
     client.set_state("acme", "active").await;
     application.receives(&["acme paid", "acme sent"]).await;
     until("the other types are filtered", async || {
@@ -129,7 +129,7 @@ async fn a_route_that_has_just_been_saved_applies_before_an_event_is_skipped() {
         .replace("options.id", "options.type = 'json:/note'\noptions.id");
     let sections =
         |types: &str| format!("[worker]\nunmatched = 'skip'\n{tenant}type = [{types}]\n");
-    let mut site = Site::new("");
+    let mut site = SingleSite::new("");
     site.head = site.head.replace("watch = '0s'", "watch = '1h'");
     site.configure(&sections("'hmac.paid'"));
     let gateway = site.serve().await;

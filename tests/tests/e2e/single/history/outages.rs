@@ -6,7 +6,7 @@ use crate::tmpfs::Tmpfs;
 /// Asserts that events are delivered between `interrupt` and `repair`, and that they are recorded with a gap afterwards.
 async fn survives(
     history: &str,
-    site: Site,
+    site: SingleSite,
     interrupt: impl AsyncFnOnce(),
     repair: impl AsyncFnOnce(),
 ) {
@@ -24,20 +24,22 @@ async fn survives(
         .receives(&["acme a1", "acme a2", "acme a3"])
         .await;
     emptied(&gateway).await;
-    assert_eq!(gateway.metric("hookgate_history_behind").await.unwrap(), 1);
+    gateway.assert_metric("hookgate_history_behind", 1).await;
 
     repair().await;
     site.finds("--state delivered", &["a1", "a2", "a3"]).await;
     recovers_with_a_gap(&site, &gateway).await;
-    assert_contains(
-        &site.run("history replay --all", 0).await,
+    site.expect(
+        "history replay --all",
+        0,
         "warning: the history has a gap from",
-    );
+    )
+    .await;
 }
 
 #[tokio::test]
 async fn events_are_delivered_while_sqlite_is_locked() {
-    let site = Site::new("");
+    let site = SingleSite::new("");
     let (catalog, lock) = (
         site.path().join("history/catalog.sqlite"),
         std::cell::OnceCell::new(),
@@ -63,7 +65,7 @@ async fn events_are_delivered_while_postgres_is_locked() {
     let lock = async || run("BEGIN; LOCK TABLE hookgate_history.partitions").await;
     survives(
         &in_postgres(&database.url),
-        Site::new(""),
+        SingleSite::new(""),
         lock,
         async || run("ROLLBACK").await,
     )
@@ -74,7 +76,7 @@ async fn events_are_delivered_while_postgres_is_locked() {
 #[allow(clippy::print_stderr, reason = "the notice that the test cannot run")]
 async fn events_are_delivered_while_the_disk_of_the_history_is_full() {
     const KIBIBYTES: usize = 4096;
-    let (site, place) = (Site::new(""), world::directory());
+    let (site, place) = (SingleSite::new(""), world::directory());
     let directory = place.path().join("disk");
     let Some(disk) = Tmpfs::mount(directory.clone(), KIBIBYTES).await else {
         return eprintln!("a full disk is not tested, since mounting is not permitted");

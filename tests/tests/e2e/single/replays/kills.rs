@@ -6,6 +6,7 @@ use std::time::Duration;
 use hookgate::config::secret::ProcessEnvironment;
 use hookgate_history::{EventRecord, HistoryStore, Record};
 use hookgate_message::{Message, attribute};
+use hookgate_tests::poll::{until_within, until_zero};
 use uuid::Uuid;
 
 use super::*;
@@ -38,8 +39,8 @@ fn record(number: usize) -> Record {
 }
 
 /// Returns a site whose history has the events `0..count`.
-async fn site_with(history: &str, application: &Application, count: usize) -> Site {
-    let site = Site::new(&(application.tenant("acme", "") + history));
+async fn site_with(history: &str, application: &Application, count: usize) -> SingleSite {
+    let site = SingleSite::new(&(application.tenant("acme", "") + history));
     site.write("history.toml", history);
     let loaded = hookgate::config::open(&site.path().join("history.toml")).unwrap();
     let settings = loaded.history(&ProcessEnvironment).unwrap().unwrap();
@@ -77,8 +78,8 @@ async fn killed_five_times(history: &str) {
     for calls in [1, 1500, 4000, 6500, 9000] {
         // Without responses, the job cannot end before the kill.
         application.mock.fall_silent_after(Some(calls));
-        let gateway = Gateway::start(site.path(), &environment).await.unwrap();
-        world::until_within(Duration::from_mins(2), "the job advances", async || {
+        let gateway = Gateway::serve(site.path(), &environment).await;
+        until_within(Duration::from_mins(2), "the job advances", async || {
             application.mock.calls() > calls
         })
         .await;
@@ -86,10 +87,12 @@ async fn killed_five_times(history: &str) {
     }
     application.mock.fall_silent_after(None);
     let _gateway = site.serve().await;
-    assert_contains(
-        &site.run("replays show 1 --follow", 0).await,
+    site.expect(
+        "replays show 1 --follow",
+        0,
         "completed, 10000 of 10000 events done\ndelivered 10000\n",
-    );
+    )
+    .await;
     assert!(application.mock.calls() > EVENTS);
     assert_eq!(application.mock.effects().len(), EVENTS);
     for (key, mut numbers) in by_key(&application) {
@@ -120,7 +123,7 @@ async fn two_workers_run_a_job_once_and_a_stopped_key_stays_stopped_after_a_hand
     let history = in_postgres(&database.url);
     let sites = [
         site_with(&history, &application, EVENTS).await,
-        Site::new(&(application.tenant("acme", "") + &history)),
+        SingleSite::new(&(application.tenant("acme", "") + &history)),
     ];
     let mut gateways = vec![sites[0].serve().await, sites[1].serve().await];
     application.mock.refuse("/acme/orders 7", 400);
@@ -128,7 +131,7 @@ async fn two_workers_run_a_job_once_and_a_stopped_key_stays_stopped_after_a_hand
     sites[0]
         .run("history replay --all --rate 0 --detach", 0)
         .await;
-    world::until_zero("events to replay", async || {
+    until_zero("events to replay", async || {
         (EVENTS - 2 * EVENTS / KEYS).saturating_sub(application.mock.calls())
     })
     .await;

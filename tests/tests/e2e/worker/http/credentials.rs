@@ -29,9 +29,9 @@ fn oauth2(endpoint: &MockServer) -> String {
     )
 }
 
-async fn site_with_password() -> Site {
-    let site = Site::new("").await;
-    std::fs::write(site.path().join("password"), format!("{PASSWORD}\r\n")).expect("a file");
+async fn site_with_password() -> WorkerSite {
+    let site = WorkerSite::new("").await;
+    site.write("password", format!("{PASSWORD}\r\n"));
     site
 }
 
@@ -66,7 +66,8 @@ async fn credentials_that_an_application_repeats_reach_neither_log_nor_parking()
             (authorization, PASSWORD)
         );
         for text in [site.log(), site.json("parked list").await.to_string()] {
-            assert!(text.contains("rejected") && text.contains("***"), "{text}");
+            assert_contains(&text, "rejected");
+            assert_contains(&text, "***");
             let credential = authorization.split(' ').nth(1).unwrap();
             assert!(
                 !text.contains(PASSWORD) && !text.contains(credential),

@@ -30,20 +30,12 @@ options = { header = "X-Signature", id = "json:/id" }
 keep_signature = true
 "#;
 
-async fn accept(site: &Site, request: &Signed) {
-    let mut connection = Connection::to(site.consumed.gateway.ingress);
-    assert_eq!(
-        connection
-            .deliver(request)
-            .await
-            .expect("a response")
-            .status,
-        202
-    );
+async fn accept(site: &WorkerSite, request: &Signed) {
+    site.consumed.gateway.assert_status(request, 202).await;
 }
 
 /// Sends a PUT with this path and query, with the source's token and with headers that imitate trusted ones.
-async fn put(site: &Site, target: &str) {
+async fn put(site: &WorkerSite, target: &str) {
     let headers = [
         ("X-Signature", SECRET),
         ("X-Shop", "north"),
@@ -66,11 +58,11 @@ async fn the_worker_and_listen_send_the_same_request_in_each_mode() {
         ("original", "PUT /hooks/a%2Fb?to=1%202", ""),
     ] {
         let (site, application) = (
-            Site::new(SOURCES).await,
+            WorkerSite::new(SOURCES).await,
             MockServer::with_status(200).await.unwrap(),
         );
         site.deliver_to(&application, &format!("request = '{mode}'"));
-        site.configure("secrets = [\"file:signing.key\"]", "");
+        site.edit("secrets = [\"file:signing.key\"]", "");
         put(&site, "/a%2Fb?to=1%202").await;
         let (admin, to) = (site.consumed.gateway.admin, application.address);
         let arguments =
@@ -81,9 +73,9 @@ async fn the_worker_and_listen_send_the_same_request_in_each_mode() {
             .stdout(Stdio::null())
             .kill_on_drop(true);
         let _listen = listen.spawn().unwrap();
-        requests(&application, 1).await;
+        application.until_requests(1).await;
         let _worker = site.worker("").await;
-        let [listened, delivered] = requests(&application, 2).await.try_into().unwrap();
+        let [listened, delivered] = application.until_requests(2).await.try_into().unwrap();
         assert_eq!(
             (listened.line(), &listened.head.headers),
             (delivered.line(), &delivered.head.headers)
@@ -105,7 +97,7 @@ async fn the_worker_and_listen_send_the_same_request_in_each_mode() {
 #[tokio::test]
 async fn no_sender_overrides_a_header_or_leaves_the_destinations_path() {
     let (site, application) = (
-        Site::new(SOURCES).await,
+        WorkerSite::new(SOURCES).await,
         MockServer::with_status(200).await.unwrap(),
     );
     site.deliver_to(&application, "request = 'original'\nheaders.X-Env = 'prod'");
@@ -124,13 +116,13 @@ async fn no_sender_overrides_a_header_or_leaves_the_destinations_path() {
         ("PUT /hooks/a", "prod")
     );
     let parked = said(site.path(), "parked list", 0).await;
-    assert!(parked.contains("path contains `..`"), "{parked}");
+    assert_contains(&parked, "path contains `..`");
 }
 
 #[tokio::test]
 async fn a_kept_signature_is_not_cut_and_check_warns_of_its_timestamp() {
     let (site, application) = (
-        Site::new(SOURCES).await,
+        WorkerSite::new(SOURCES).await,
         MockServer::with_status(200).await.unwrap(),
     );
     site.deliver_to(&application, "");
@@ -150,7 +142,7 @@ async fn a_kept_signature_is_not_cut_and_check_warns_of_its_timestamp() {
         .insert(0, ("x-large".into(), "x".repeat(9000)));
     accept(&site, &request).await;
     let _worker = site.worker("").await;
-    let received = &requests(&application, 1).await[0];
+    let received = &application.until_requests(1).await[0];
     assert_eq!(received.header("stripe-signature"), signature);
     assert_eq!(received.header("ce-hookgateflags"), "headers-cut");
 
@@ -172,13 +164,13 @@ async fn a_kept_signature_is_not_cut_and_check_warns_of_its_timestamp() {
 
 #[tokio::test]
 async fn the_inbox_has_the_providers_method_path_query_and_headers() {
-    let site = Site::parking(Parking::Database, SOURCES).await;
+    let site = WorkerSite::parking(Parking::Database, SOURCES).await;
     let settings = format!("url = \"{}\"\nsecrets = [\"file:signing.key\"]", site.url);
-    site.configure(&settings, "database = 'main'");
+    site.edit(&settings, "database = 'main'");
     put(&site, "/a?to=1").await;
     let _worker = site.worker("").await;
     site.emptied().await;
-    let config = std::fs::read_to_string(site.path().join("worker.toml")).unwrap();
+    let config = site.read("worker.toml");
     let url = config
         .rsplit("url = '")
         .next()

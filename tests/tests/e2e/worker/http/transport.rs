@@ -103,11 +103,9 @@ async fn a_trusted_certificate_must_still_be_current_and_name_the_host() {
         "url = 'https://{}/'\nallow_private = true",
         other.serve(&application, None).await
     );
-    assert!(
-        trial
-            .run("destinations test app", &url, &[])
-            .await
-            .contains("TLS failed")
+    assert_contains(
+        &trial.run("destinations test app", &url, &[]).await,
+        "TLS failed",
     );
     trial.write("trusted.pem", &authority.certificate.pem());
     let url = format!(
@@ -115,11 +113,9 @@ async fn a_trusted_certificate_must_still_be_current_and_name_the_host() {
         issued(2999).serve(&application, None).await
     );
     let system = [("SSL_CERT_FILE", "trusted.pem")];
-    assert!(
-        trial
-            .run("destinations test app", &url, &system)
-            .await
-            .contains("ok: 200")
+    assert_contains(
+        &trial.run("destinations test app", &url, &system).await,
+        "ok: 200",
     );
     assert_eq!(application.requests().len(), 4);
 }
@@ -238,12 +234,7 @@ async fn the_environments_proxy_needs_the_setting_and_the_target_is_still_filter
     }
     assert!(proxy.requests().is_empty());
     let remote = "url = 'http://app.test/'\nallow_private = true\nproxy = 'environment'";
-    assert!(
-        trial
-            .run(test, remote, &variables)
-            .await
-            .contains("ok: 200")
-    );
+    assert_contains(&trial.run(test, remote, &variables).await, "ok: 200");
     assert_eq!(proxy.requests().len(), 1);
 }
 

@@ -11,14 +11,14 @@ impl Shop {
     async fn numbered() -> Self {
         let consumed = Consumed::start("").await;
         let file = consumed.directory.path().join("hookgate.toml");
-        replace(
+        files::edit(
             &file,
             "options.id",
             "options.sequence = 'json:/amount'\noptions.id",
         );
         let shop = Self::at(Postgres::shared(), consumed.restart().await).await;
         let guard = world::blocks(PAGE, "toml")[1];
-        shop.configure("\"credit\"", &format!("'credit'\ninbox = true\n{guard}"));
+        shop.edit("\"credit\"", &format!("'credit'\ninbox = true\n{guard}"));
         shop
     }
 
@@ -32,7 +32,7 @@ impl Shop {
     async fn calling(function: &str, beginning: &str) -> Self {
         let shop = Self::new().await;
         shop.sql.ask(documented(beginning)).await;
-        shop.configure("credit", function);
+        shop.edit("credit", function);
         shop
     }
 }
@@ -40,8 +40,8 @@ impl Shop {
 #[tokio::test]
 async fn events_that_come_in_any_order_have_their_effects_in_the_providers() {
     let shop = Shop::numbered().await;
-    shop.configure("# database", "database");
-    shop.configure("listen = ", "listen = '127.0.0.1:0' # ");
+    shop.edit("# database", "database");
+    shop.edit("listen = ", "listen = '127.0.0.1:0' # ");
     let _workers = [shop.worker("").await, shop.worker("").await];
     let mut random = fastrand::Rng::with_seed(1);
     let mut all: Vec<_> = (0..96)
@@ -63,17 +63,14 @@ async fn events_that_come_in_any_order_have_their_effects_in_the_providers() {
 async fn a_predecessor_releases_its_key_also_over_a_kill_right_after_it_was_parked() {
     let shop = Shop::numbered().await;
     // Set the retry delay to an hour, to show that an early event is applied as soon as its predecessor arrives.
-    shop.configure("\"10ms\"", "'1h'");
-    shop.configure("most = \"50ms\"", "most = '1h'");
+    shop.edit("\"10ms\"", "'1h'");
+    shop.edit("most = \"50ms\"", "most = '1h'");
     shop.number("a", &[1, 3, 2, 4]).await;
     shop.killed_at("after-park", 1).await;
     let _worker = shop.worker("").await;
     shop.answers(APPLIED, "1 2 3 4").await;
     let audit = said(shop.path(), "parked audit", 0).await;
-    assert!(
-        audit.contains("the earlier event a2 has arrived"),
-        "{audit}"
-    );
+    assert_contains(&audit, "the earlier event a2 has arrived");
 }
 
 #[tokio::test]
@@ -84,10 +81,8 @@ async fn a_gap_and_a_sequence_that_was_had_stay_parked_until_the_operator_decide
     shop.emptied().await;
     let shown = said(shop.path(), "parked show", 0).await;
     let gap = "the event is out of order: its sequence is 42, and the key goes on with 2";
-    assert!(
-        shown.contains(gap) && shown.contains("set the key to 41"),
-        "{shown}"
-    );
+    assert_contains(&shown, gap);
+    assert_contains(&shown, "set the key to 41");
     assert_eq!(shop.sql.ask(APPLIED).await, "1");
     shop.sql.ask(documented("INSERT INTO")).await;
     said(shop.path(), "replay --all", 0).await;
@@ -110,7 +105,7 @@ async fn a_version_waits_for_its_predecessor_of_another_key_or_is_parked() {
         assert_eq!(shop.consumed.deliver_noted(id, id, &fields).await, 202);
     };
     let state = "SELECT state, version FROM orders";
-    shop.configure("attempts = 3", "attempts = 100000");
+    shop.edit("attempts = 3", "attempts = 100000");
     let worker = shop.worker("").await;
     change("a", "shipped", 2).await;
     shop.logs("version 2 does not follow version 0").await;
@@ -119,15 +114,12 @@ async fn a_version_waits_for_its_predecessor_of_another_key_or_is_parked() {
     shop.answers(state, "shipped|2").await;
     worker.terminate().await.unwrap();
 
-    shop.configure("attempts = 100000", "attempts = 3");
+    shop.edit("attempts = 100000", "attempts = 3");
     let _worker = shop.worker("").await;
     change("c", "returned", 4).await;
     shop.emptied().await;
     let shown = said(shop.path(), "parked show", 0).await;
-    assert!(
-        shown.contains("version 4 does not follow version 2"),
-        "{shown}"
-    );
+    assert_contains(&shown, "version 4 does not follow version 2");
     assert_eq!(shop.sql.ask(state).await, "shipped|2");
 }
 
@@ -148,8 +140,8 @@ async fn ten_writers_of_one_row_lose_no_update_and_endless_conflicts_park_their_
     shop.sql.ask("COMMIT").await;
     shop.emptied().await;
     assert_eq!(shop.sql.ask("SELECT sold FROM stock").await, "50");
-    let metrics = page(&worker, "/metrics").await;
-    assert!(metrics.contains("result=\"conflict\""), "{metrics}");
+    let metrics = worker.page("/metrics").await;
+    assert_contains(&metrics, "result=\"conflict\"");
 
     let never = "CREATE SEQUENCE tries;
         CREATE FUNCTION never() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN PERFORM nextval('tries'); RETURN NULL; END $$;
@@ -158,9 +150,6 @@ async fn ten_writers_of_one_row_lose_no_update_and_endless_conflicts_park_their_
     shop.pay(&["a0"]).await;
     shop.emptied().await;
     let shown = said(shop.path(), "parked show", 0).await;
-    assert!(
-        shown.contains("the row has changed since it was read"),
-        "{shown}"
-    );
+    assert_contains(&shown, "the row has changed since it was read");
     assert_eq!(shop.sql.ask("SELECT last_value FROM tries").await, "35");
 }

@@ -88,7 +88,6 @@ async fn transactions(shop: &Shop) -> usize {
 
 /// Checks that a destination with `options` gets each payment once and in order. Also returns the number of payments.
 #[allow(clippy::print_stdout, reason = "the figures of `make chaos`")]
-#[allow(clippy::unwrap_used, reason = "the body of two tests")]
 async fn deliver_with_kills(server: &Postgres, options: &str) -> (Shop, usize) {
     let payments: usize = std::env::var("CHAOS_PAYMENTS").map_or(1_000, |n| n.parse().unwrap());
     let mut random = fastrand::Rng::with_seed(1);
@@ -104,10 +103,10 @@ async fn deliver_with_kills(server: &Postgres, options: &str) -> (Shop, usize) {
         waiting + at_work
     };
     assert_eq!(left().await, messages);
-    shop.configure("# database", "database");
-    shop.configure("function = \"credit\"", options);
-    shop.configure(&shop.sql.url, "env:DATABASE_URL");
-    shop.configure("listen = ", "listen = '127.0.0.1:0' # ");
+    shop.edit("# database", "database");
+    shop.edit("function = \"credit\"", options);
+    shop.edit(&shop.sql.url, "env:DATABASE_URL");
+    shop.edit("listen = ", "listen = '127.0.0.1:0' # ");
     let urls = [shop.sql.url.clone(), pooler.url(&shop.sql.name)];
     let start = async |n: usize| {
         Worker::start(shop.path(), &[("DATABASE_URL", &urls[n])])

@@ -6,6 +6,7 @@ use hookgate_backends::duckdb;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::*;
+use crate::worker::environment;
 
 const COUNTS: &str = "SELECT count(*), count(DISTINCT id), least(1, count(*) FILTER (WHERE last_seen_at > first_seen_at)) FROM events";
 
@@ -16,9 +17,9 @@ impl Shop {
         let (_, section) = PAGE.split_once("\n## Warehouses\n").expect("the section");
         let block = world::blocks(section, "toml")[block].replace("breaker_rest", "# ");
         let wallets = "[destinations.wallets]\ndatabase = \"shop\"\nfunction = \"credit\"";
-        shop.configure(wallets, &block);
-        shop.configure("[\"wallets\"]", "['history']");
-        shop.configure("# database", "database");
+        shop.edit(wallets, &block);
+        shop.edit("[\"wallets\"]", "['history']");
+        shop.edit("# database", "database");
         shop
     }
 
@@ -35,7 +36,7 @@ impl Shop {
 
     fn install_duckdb(&self) {
         let program = duckdb::program().expect("it is installed");
-        self.configure("\"duckdb\"", &format!("'{}'", program.display()));
+        self.edit("\"duckdb\"", &format!("'{}'", program.display()));
     }
 }
 
@@ -64,12 +65,9 @@ async fn each_event_is_one_row_of_duckdb_over_a_kill() {
 #[tokio::test]
 async fn events_wait_while_duckdb_is_missing_or_its_file_is_open() {
     let shop = Shop::merging(1).await;
-    shop.configure("\"duckdb\"", "'./duckdb'");
+    shop.edit("\"duckdb\"", "'./duckdb'");
     let told = said(shop.path(), "check", 78).await;
-    assert!(
-        told.contains("hint: install DuckDB's command line program"),
-        "{told}"
-    );
+    assert_contains(&told, "hint: install DuckDB's command line program");
     let (program, file) = (
         duckdb::program().unwrap(),
         shop.path().join("events.duckdb"),
@@ -106,8 +104,8 @@ async fn events_wait_while_duckdb_is_missing_or_its_file_is_open() {
 async fn events_wait_for_their_bucket_and_their_staged_files_merge_into_one_row_each() {
     let shop = Shop::merging(2).await;
     let (endpoint, bucket) = (stand_in().endpoint(), format!("s3://lake-{}", shop.account));
-    shop.configure("s3://lake", &bucket);
-    shop.configure("linger = \"5s\"", &format!("endpoint = '{endpoint}'"));
+    shop.edit("s3://lake", &bucket);
+    shop.edit("linger = \"5s\"", &format!("endpoint = '{endpoint}'"));
     let golden = include_str!("../../../../../consumer/src/destination/merge/golden/snowflake.sql");
     assert_eq!(
         said(shop.path(), "statements history", 0).await,
@@ -115,7 +113,8 @@ async fn events_wait_for_their_bucket_and_their_staged_files_merge_into_one_row_
     );
     let aws = async |arguments: &str| {
         let mut aws = tokio::process::Command::new(hookgate_backends::in_venv("aws").unwrap());
-        aws.current_dir(shop.path()).envs(shop.environment(""));
+        aws.current_dir(shop.path())
+            .envs(environment(&shop.account, ""));
         aws.args(["--endpoint-url", &endpoint, "--region", "eu-west-1", "s3"]);
         let ran = aws.args(arguments.split(' ')).output().await.unwrap();
         assert!(ran.status.success(), "{ran:?}");

@@ -4,6 +4,7 @@ use hookgate_message::Received;
 
 use super::*;
 use crate::consume::client::Consumer;
+use crate::worker::environment;
 
 const LEFT: &str = "SELECT count(*) FROM hookgate.outbox";
 
@@ -53,7 +54,7 @@ impl Relayed {
             ),
             ("8091", &port().to_string()),
         ] {
-            replace(&relayed.file(), from, to);
+            files::edit(&relayed.file(), from, to);
         }
         relayed
     }
@@ -63,11 +64,8 @@ impl Relayed {
     }
 
     fn command(&self, arguments: &str) -> tokio::process::Command {
-        let mut command = worker::command(self.path());
-        command
-            .args(arguments.split(' '))
-            .envs(self.environment(""))
-            .env("AWS_REGION", "eu-central-1");
+        let mut command = self.shop.command(arguments);
+        command.env("AWS_REGION", "eu-central-1");
         command
     }
 
@@ -80,12 +78,8 @@ impl Relayed {
     }
 
     async fn check(&self) -> String {
-        let ran = self
-            .command("check --config relay.toml")
-            .output()
-            .await
-            .expect("it runs");
-        String::from_utf8_lossy(&[ran.stdout, ran.stderr].concat()).into()
+        let mut command = self.command("check --config relay.toml");
+        cli::run(&mut command).await.text()
     }
 
     /// Inserts one outbox row for each idempotency key in `effects`. The first letter is the row's ordering key.
@@ -108,10 +102,7 @@ impl Relayed {
 }
 
 async fn shows(relay: &Worker, metric: &str) {
-    until(metric, || async {
-        page(relay, "/metrics").await.contains(metric)
-    })
-    .await;
+    relay.until_page("/metrics", metric).await;
 }
 
 #[tokio::test]
@@ -120,7 +111,7 @@ async fn a_committed_event_is_published_under_its_effect_and_one_that_rolled_bac
     shop.sql
         .ask(documented("CREATE FUNCTION credit_and_thank"))
         .await;
-    shop.configure("credit", "credit_and_thank");
+    shop.edit("credit", "credit_and_thank");
     shop.sql
         .ask(
             "CREATE FUNCTION no() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE 'no'; END $$;
@@ -157,7 +148,7 @@ async fn a_committed_event_is_published_under_its_effect_and_one_that_rolled_bac
         said(shop.path(), "health --config relay.toml", 0).await,
         "ok\n"
     );
-    assert!(relay.terminate().await.unwrap().success());
+    relay.stop().await;
 }
 
 #[tokio::test]
@@ -168,9 +159,9 @@ async fn relays_that_are_killed_publish_every_row_in_order() {
     for key in &keys {
         shop.write("mail", &numbered(key, 50)).await;
     }
-    replace(&shop.file(), &shop.sql.url, "env:DATABASE_URL");
-    replace(&shop.file(), "listen = ", "listen = '127.0.0.1:0' # ");
-    replace(
+    files::edit(&shop.file(), &shop.sql.url, "env:DATABASE_URL");
+    files::edit(&shop.file(), "listen = ", "listen = '127.0.0.1:0' # ");
+    files::edit(
         &shop.file(),
         "allow_private",
         "max_concurrent = 3\nallow_private",
@@ -244,7 +235,7 @@ async fn a_row_that_fails_holds_back_its_key_alone_until_it_is_sent_again() {
 #[tokio::test]
 async fn an_http_outage_uses_no_attempts_and_parks_a_row_only_at_max_age() {
     let shop = Relayed::at(Postgres::shared()).await;
-    replace(&shop.file(), "attempts = 3", "max_age = '2s'");
+    files::edit(&shop.file(), "attempts = 3", "max_age = '2s'");
     shop.write("mail", &numbered("a", 2)).await;
     shop.destination.refuse("/hookgate/outbox a0", 404);
     let relay = shop.relay(&[]).await;
@@ -291,9 +282,9 @@ async fn rows_wait_for_their_queue_and_become_messages_that_a_consumer_reads() {
         .sql
         .ask("SELECT error FROM hookgate.outbox WHERE due_at IS NULL")
         .await;
-    assert!(
-        error.contains("the queue's limit is 1048576\nhint: shorten the row"),
-        "{error}"
+    assert_contains(
+        &error,
+        "the queue's limit is 1048576\nhint: shorten the row",
     );
 
     let read = shop.ledger.receive(10).await.into_iter().map(|message| {
@@ -338,14 +329,14 @@ async fn a_relay_waits_for_its_schema_and_each_command_refuses_the_others_file()
     let relay = shop.relay(&[]).await;
     shop.logs("is at version 1, and this worker needs 2").await;
     assert_eq!(
-        page(&relay, "/readyz").await,
+        relay.page("/readyz").await,
         "the database is not responding\n"
     );
     shop.sql
         .ask("INSERT INTO hookgate.schema_versions VALUES (2, 1)")
         .await;
     shop.answers(LEFT, "0").await;
-    assert_eq!(page(&relay, "/readyz").await, "ready\n");
+    assert_eq!(relay.page("/readyz").await, "ready\n");
     for (arguments, hint) in [
         (
             "run --config relay.toml",
@@ -361,6 +352,6 @@ async fn a_relay_waits_for_its_schema_and_each_command_refuses_the_others_file()
         ),
     ] {
         let told = said(shop.path(), arguments, 78).await;
-        assert!(told.contains(hint), "{told}");
+        assert_contains(&told, hint);
     }
 }

@@ -24,7 +24,7 @@ impl Shop {
     async fn expect_two_waiting(&self) {
         self.dequeued().await;
         let listed = self.destinations().await;
-        assert!(listed.contains("  2 in the backlog"), "{listed}");
+        assert_contains(&listed, "  2 in the backlog");
     }
 
     /// Asserts that both payments are credited exactly once.
@@ -36,7 +36,7 @@ impl Shop {
 
     async fn expect_check_to_say(&self, what: &str) {
         let told = said(self.path(), "check", 78).await;
-        assert!(told.contains(what), "{told}");
+        assert_contains(&told, what);
     }
 }
 
@@ -66,7 +66,7 @@ async fn events_wait_while_a_right_or_the_function_is_missing() {
     let shop = Shop::new().await;
     let role = &shop.sql.name;
     shop.sql.ask(&format!("CREATE ROLE {role} LOGIN")).await;
-    shop.configure("postgres@", &format!("{role}@"));
+    shop.edit("postgres@", &format!("{role}@"));
     shop.expect_check_to_say("permission denied for schema hookgate")
         .await;
     let grants = documented("GRANT").replace("worker", role);
@@ -74,10 +74,10 @@ async fn events_wait_while_a_right_or_the_function_is_missing() {
     shop.expect_check_to_say("lacks DELETE on processed_events")
         .await;
     shop.sql.ask(&grants).await;
-    shop.configure("\"credit\"", "\"count\"");
+    shop.edit("\"credit\"", "\"count\"");
     shop.expect_check_to_say(r#"there is no function "public"."count""#)
         .await;
-    shop.configure("\"count\"", "\"credit\"\ninbox = true");
+    shop.edit("\"count\"", "\"credit\"\ninbox = true");
     said(shop.path(), "check", 0).await;
     let _worker = shop
         .expect_to_wait("permission denied for table wallets")
@@ -136,7 +136,7 @@ async fn events_wait_while_the_primary_is_read_only() {
 async fn events_wait_while_the_disk_is_full() {
     let server = Postgres::start("", &[]).unwrap();
     let shop = Shop::at(&server, Consumed::start("").await).await;
-    shop.configure("\"credit\"", "\"credit\"\ninbox = true");
+    shop.edit("\"credit\"", "\"credit\"\ninbox = true");
     let inbox = shop
         .sql
         .ask("SELECT pg_relation_filepath('hookgate.webhook_events')")
@@ -161,7 +161,7 @@ async fn a_serialization_failure_is_tried_again_and_opens_no_circuit() {
     shop.sql
         .ask(&format!("ALTER DATABASE {} {serializable}", shop.sql.name))
         .await;
-    shop.configure(
+    shop.edit(
         "breaker_rest = \"50ms\"",
         "breaker_rest = '1h'\nbreaker_failures = 1",
     );
@@ -183,14 +183,14 @@ async fn a_serialization_failure_is_tried_again_and_opens_no_circuit() {
     shop.emptied().await;
     assert_eq!(shop.sql.ask(TOTALS).await, "1|101");
     shop.logs("could not serialize access").await;
-    let metrics = page(&worker, "/metrics").await;
-    assert!(metrics.contains("result=\"conflict\"} 1\n"), "{metrics}");
+    let metrics = worker.page("/metrics").await;
+    assert_contains(&metrics, "result=\"conflict\"} 1\n");
 }
 
 #[tokio::test]
 async fn a_function_that_raises_parks_its_key_at_once_and_a_replay_credits_it() {
     let shop = Shop::new().await;
-    shop.configure("# database", "database");
+    shop.edit("# database", "database");
     shop.trigger("IF new.customer = 'a' THEN RAISE 'the wallet is frozen'; END IF")
         .await;
     shop.pay(&["a0", "a1", "b0"]).await;
@@ -231,11 +231,11 @@ async fn a_failover_in_the_middle_loses_and_doubles_nothing() {
         shop.sql.ask(state).await == "sync"
     })
     .await;
-    shop.configure(
+    shop.edit(
         "postgres@",
         &format!("postgres@127.0.0.1:{},", standby.port()),
     );
-    shop.configure("# database", "database");
+    shop.edit("# database", "database");
     for number in 0..50 {
         shop.pay(
             &["a", "b", "c", "d"]

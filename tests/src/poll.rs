@@ -1,0 +1,60 @@
+//! Polls for a condition, and fails the test if it does not become true in time.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+/// The timeout for waits. It is generous, so that it expires only if the condition never becomes true.
+pub const DEADLINE: Duration = Duration::from_secs(30);
+
+/// The shortest and longest pause between two checks of a condition. A check is often a request or a process, so the pause
+/// grows with the wait, and a test that waits long leaves the cores to the others.
+const MIN_POLL: Duration = Duration::from_millis(5);
+const MAX_POLL: Duration = Duration::from_millis(100);
+
+/// Polls until `holds` returns true. Panics after [`DEADLINE`].
+pub async fn until<F: Future<Output = bool>>(what: &str, holds: impl FnMut() -> F) {
+    until_within(DEADLINE, what, holds).await;
+}
+
+/// Polls until `holds` returns true. Panics after `limit`.
+pub async fn until_within<F: Future<Output = bool>>(
+    limit: Duration,
+    what: &str,
+    mut holds: impl FnMut() -> F,
+) {
+    let wait = async {
+        let begun = Instant::now();
+        while !holds().await {
+            pause(begun).await;
+        }
+    };
+    let came = tokio::time::timeout(limit, wait).await;
+    assert!(came.is_ok(), "timed out after {limit:?}: {what}");
+}
+
+/// Polls until `remaining` returns zero. Panics if the count does not reach a new minimum for [`DEADLINE`].
+///
+/// Use this to wait for many events. A timeout for all of them would require a rate, which a busy machine does not reach.
+pub async fn until_zero<F: Future<Output = usize>>(what: &str, mut remaining: impl FnMut() -> F) {
+    let (begun, mut minimum) = (Instant::now(), usize::MAX);
+    while minimum > 0 {
+        let decrease = async {
+            loop {
+                pause(begun).await;
+                let count = remaining().await;
+                if count < minimum {
+                    break count;
+                }
+            }
+        };
+        minimum = tokio::time::timeout(DEADLINE, decrease)
+            .await
+            .unwrap_or_else(|_| panic!("no progress in {DEADLINE:?}: {minimum} {what}"));
+    }
+}
+
+/// Sleeps between two checks of a wait that started at `begun`.
+async fn pause(begun: Instant) {
+    tokio::time::sleep((begun.elapsed() / 8).clamp(MIN_POLL, MAX_POLL)).await;
+}
