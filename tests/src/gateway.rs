@@ -17,7 +17,7 @@ use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
 /// The startup timeout. It is generous so that a busy machine does not fail a test.
-const START: Duration = Duration::from_mins(1);
+pub(crate) const START: Duration = Duration::from_mins(1);
 
 /// A running gateway process, which is killed when this value is dropped.
 pub struct Gateway {
@@ -82,20 +82,21 @@ pub fn plugins() -> PathBuf {
 
 /// Returns a command that runs the gateway in `directory`, which should contain `hookgate.toml`.
 pub fn command(directory: &Path) -> Command {
-    let mut command = Command::new(built("hookgate"));
+    program_command("hookgate", directory)
+}
+
+/// Returns a command that runs a built program in `directory`.
+pub(crate) fn program_command(name: &str, directory: &Path) -> Command {
+    let mut command = Command::new(built(name));
     command
         .current_dir(directory)
         .kill_on_drop(true)
         .stdin(Stdio::null());
-    without_proxies(&mut command);
-    command
-}
-
-/// Removes the proxy variables of the developer's shell, which `check` would report.
-pub(crate) fn without_proxies(command: &mut Command) {
+    // `check` would report the proxy variables of the developer's shell.
     for name in ["HTTPS_PROXY", "HTTP_PROXY", "NO_PROXY"] {
         command.env_remove(name).env_remove(name.to_lowercase());
     }
+    command
 }
 
 impl Gateway {

@@ -3,6 +3,7 @@
 use std::convert::Infallible;
 use std::io;
 use std::net::SocketAddr;
+use std::sync::atomic::{AtomicU16, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
@@ -117,6 +118,14 @@ impl MockServer {
             http1::Builder::new().serve_connection(TokioIo::new(stream), service)
         })
         .await
+    }
+
+    /// Starts a server that responds with `status`, and returns a handle that changes the status.
+    pub async fn switchable(status: u16) -> (Self, Arc<AtomicU16>) {
+        let status = Arc::new(AtomicU16::new(status));
+        let shared = Arc::clone(&status);
+        let server = Self::start(move |_| Some((shared.load(Ordering::SeqCst), String::new())));
+        (server.await.expect("a free port"), status)
     }
 
     /// Starts a server that responds to every request with `status`.

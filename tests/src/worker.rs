@@ -8,7 +8,6 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::process::{ExitStatus, Output, Stdio};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
 
 use bytes::Bytes;
 use http::{HeaderMap, Request, Response, StatusCode};
@@ -23,11 +22,8 @@ use tokio::net::TcpListener;
 use tokio::process::{Child, Command};
 use tokio::time::timeout;
 
-use crate::gateway::{built, without_proxies};
+use crate::gateway::{START, program_command};
 use crate::poll::until;
-
-/// The startup timeout. It is generous so that a busy machine does not fail a test.
-const START: Duration = Duration::from_mins(1);
 
 /// A running worker process, which is killed when this value is dropped.
 pub struct Worker {
@@ -38,13 +34,7 @@ pub struct Worker {
 
 /// Returns a command that runs the worker in `directory`, which should contain `worker.toml`.
 pub fn command(directory: &Path) -> Command {
-    let mut command = Command::new(built("hookgate-worker"));
-    command
-        .current_dir(directory)
-        .kill_on_drop(true)
-        .stdin(Stdio::null());
-    without_proxies(&mut command);
-    command
+    program_command("hookgate-worker", directory)
 }
 
 impl Worker {

@@ -75,13 +75,9 @@ where
             connect(address).await?,
             numbers.clone().filter(|n| n % CLIENTS == client).collect(),
         );
-        clients.spawn(async move { task.await.map_err(|error| error.to_string()) });
+        clients.spawn(task);
     }
-    Ok(clients
-        .join_all()
-        .await
-        .into_iter()
-        .collect::<std::result::Result<(), _>>()?)
+    crate::join_all(clients).await
 }
 
 /// Creates the tenants `tN`. `objects` returns the paths below each one, with their settings.

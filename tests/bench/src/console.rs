@@ -3,12 +3,6 @@
 //! The history and a week of counts are filled through the library. Each tenant then receives one event through the gateway.
 //! The destination of every tenth tenant is down, and that of every hundredth parks the event.
 
-#![allow(
-    clippy::print_stdout,
-    clippy::print_stderr,
-    reason = "a program for people"
-)]
-
 use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::process::Command;

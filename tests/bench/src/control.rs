@@ -3,12 +3,6 @@
 //! Two processes share a control store in PostgreSQL. Each tenant has four sources, a destination and a route. Changes are
 //! made at the first process, and are live when the second accepts a delivery that needs them.
 
-#![allow(
-    clippy::print_stdout,
-    clippy::print_stderr,
-    reason = "a program for people"
-)]
-
 use std::net::SocketAddr;
 use std::ops::Range;
 use std::path::Path;
@@ -108,12 +102,7 @@ fn start(gateway: &str, directory: &Path, url: &str) -> Result<Program> {
     let sections = format!(
         "{API}api.database = 'main'\ndatabases.main.url = '{url}'\nroutes = [{{ to = [] }}]\n"
     );
-    Program::start(
-        gateway,
-        "serve",
-        &directory.join("hookgate.toml"),
-        &format!("{HEAD}{sections}"),
-    )
+    Program::serve(gateway, directory, &format!("{HEAD}{sections}"))
 }
 
 /// Prints the table for 100 tenants and for `many`.

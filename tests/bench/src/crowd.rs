@@ -28,7 +28,6 @@ pub fn endless_plugin(file: &str) -> std::io::Result<()> {
 
 /// Runs a key server that accepts connections and never responds.
 #[tokio::main(flavor = "current_thread")]
-#[allow(clippy::print_stdout, reason = "a program for people")]
 pub async fn silent() -> std::io::Result<()> {
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     println!("ready: {}", listener.local_addr()?);
@@ -40,7 +39,6 @@ pub async fn silent() -> std::io::Result<()> {
 
 /// Runs all of the tenant's abusive clients for the duration of `flood`. Prints how many of the flood's deliveries were
 /// measured and how many were rejected.
-#[allow(clippy::print_stdout, reason = "a program for people")]
 pub fn crowd(flood: Load) -> std::io::Result<()> {
     let address = flood.address;
     thread::spawn(move || beside(address));

@@ -4,12 +4,6 @@
 //! count until the application has the last event. It then gets half of that rate in an open loop, which gives the
 //! latencies. The servers take turns, and the tables show medians.
 
-#![allow(
-    clippy::print_stdout,
-    clippy::print_stderr,
-    reason = "a program for people"
-)]
-
 mod application;
 pub mod endless_template;
 mod qhook;
@@ -19,16 +13,15 @@ pub mod sustained;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use application::Application;
 use http::{StatusCode, Uri};
 use serde_json::json;
 use tempfile::TempDir;
 
-use crate::history::metric;
 use crate::program::{HEAD, Program, SOURCE, UNLIMITED, destination};
 use crate::provider::{BODY_LENGTH, CONNECTIONS, DISTINCT, Events, OPEN_CONNECTIONS, Provider};
 use crate::queue::Result;
 use crate::report::{self, MISSING, Table, float, medians};
-use application::Application;
 
 /// The number of signed events. The closed loop leaves two thirds of them for the open loop.
 const SUPPLY: u32 = 450_000;
@@ -138,7 +131,7 @@ impl Server<'_> {
         };
         let memory = program.mebibytes("VmHWM:")?;
         let lost = match self {
-            Self::Initialized(_) => float(metric(program, "hookgate_history_lost_total ").await?),
+            Self::Initialized(_) => float(program.metric("hookgate_history_lost_total ").await?),
             _ => MISSING,
         };
         Ok([

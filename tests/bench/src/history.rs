@@ -3,12 +3,6 @@
 //! Each of 100 connections sends 2 KiB GitHub events of random letters and digits as fast as possible. No
 //! worker runs. The setups take turns, and the table shows medians.
 
-#![allow(
-    clippy::print_stdout,
-    clippy::print_stderr,
-    reason = "a program for people"
-)]
-
 pub mod search;
 
 use std::time::{Duration, Instant};
@@ -42,22 +36,11 @@ struct Round {
     removed: u64,
 }
 
-/// Returns the value of one of the gateway's metrics.
-pub async fn metric(gateway: &Program, name: &str) -> Result<u64> {
-    let (_, page) = hookgate::http::client::get(gateway.addresses[1], "/metrics").await?;
-    let page = String::from_utf8_lossy(&page);
-    Ok(page
-        .lines()
-        .find_map(|line| line.strip_prefix(name)?.trim().parse().ok())
-        .ok_or("no such metric")?)
-}
-
 async fn round(gateway: &str, history: &str) -> Result<Round> {
     let directory = tempfile::tempdir()?;
-    let gateway = Program::start(
+    let gateway = Program::serve(
         gateway,
-        "serve",
-        &directory.path().join("hookgate.toml"),
+        directory.path(),
         &format!("{HEAD}{history}[tenants.t]\n{SOURCE}"),
     )?;
     let mut senders = Vec::new();
@@ -89,8 +72,11 @@ async fn round(gateway: &str, history: &str) -> Result<Round> {
         .max()
         .ok_or("a delivery was not accepted")?;
     // The round lasts until the history has caught up.
-    let count =
-        async |name: &str| metric(&gateway, &format!("hookgate_history_{name}_total ")).await;
+    let count = async |name: &str| {
+        gateway
+            .metric(&format!("hookgate_history_{name}_total "))
+            .await
+    };
     while !history.is_empty() && count("records").await? + count("lost").await? < EVENTS.into() {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }

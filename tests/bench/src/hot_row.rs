@@ -1,12 +1,6 @@
 //! Benchmarks ten concurrent writers of one row through the real worker. Compares the optimistic function from
 //! `docs/guides/postgres.md` with a version that uses `FOR UPDATE`.
 
-#![allow(
-    clippy::print_stdout,
-    clippy::print_stderr,
-    reason = "a program for people"
-)]
-
 use std::time::{Duration, Instant};
 
 use hookgate_backends::postgres::{Postgres, Sql};

@@ -2,12 +2,6 @@
 //!
 //! Both use `hookgate serve` with default settings, and 2 KiB GitHub events on distinct keys.
 
-#![allow(
-    clippy::print_stdout,
-    clippy::print_stderr,
-    reason = "a program for people"
-)]
-
 use std::collections::HashSet;
 use std::convert::Infallible;
 use std::fmt::Write as _;
@@ -30,7 +24,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::open_loop::{attempt, connect};
 use crate::program::{HEAD, Program, SOURCE, destination, event_id, github_event};
-use crate::queue::{Result, memory};
+use crate::queue::Result;
 
 /// The number of events of the failing tenants.
 const BURST: u32 = 10_000;
@@ -156,12 +150,7 @@ impl<'a> Site<'a> {
                 destination(&format!("http://{address}"))
             )?;
         }
-        let program = Program::start(
-            gateway,
-            "serve",
-            &directory.path().join("hookgate.toml"),
-            &text,
-        )?;
+        let program = Program::serve(gateway, directory.path(), &text)?;
         Ok(Self {
             program,
             gateway,
@@ -324,7 +313,7 @@ pub async fn large_backlog(gateway: &str, events: u32) -> Result<()> {
                 .transpose()?
                 .is_none()
             {
-                highest = highest.max(memory(&site.program.process)?);
+                highest = highest.max(site.program.memory()?);
             }
             let rate = f64::from(count) / began.elapsed().as_secs_f64();
             let file = site

@@ -1,7 +1,5 @@
 //! Measures the latency of small events beside bursts of 25 MB deliveries, and the gateway's memory during the bursts.
 
-#![allow(clippy::print_stdout, reason = "a program for people")]
-
 mod burst;
 mod spill;
 
@@ -31,12 +29,7 @@ pub fn measure(program: &str, parent: Option<&str>) -> Result<()> {
             "{HEAD}server.memory_budget = '{BUDGET_MIB}MiB'\npayloads.directory = '{}'\n{settings}\n[tenants.t]\n{SOURCE}",
             payloads.path().display()
         );
-        Program::start(
-            program,
-            "serve",
-            &directory.path().join("hookgate.toml"),
-            &config,
-        )
+        Program::serve(program, directory.path(), &config)
     };
     latency(&start("")?)?;
     spill::rates(&start)

@@ -32,6 +32,12 @@
 //!
 //! The remaining commands are used by `neighbour.sh` (see [`crowd`]) and `refusals.sh`.
 
+#![allow(
+    clippy::print_stdout,
+    clippy::print_stderr,
+    reason = "every benchmark prints its progress and results"
+)]
+
 mod api;
 mod console;
 mod control;
@@ -60,6 +66,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use decision::{
+    accepts, around, body, delivery, github, native_key, setup, signature, signed, verify,
+};
+use footprint::deep_queue::{self, Fill};
 use hookgate_plugin_host::{SourceSetup, WasmPlugin};
 use http::{Request, Response};
 use http_body_util::{BodyExt, Full};
@@ -69,11 +79,6 @@ use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use mimalloc::MiMalloc;
 use ring::hmac;
-
-use decision::{
-    accepts, around, body, delivery, github, native_key, setup, signature, signed, verify,
-};
-use footprint::deep_queue::{self, Fill};
 
 /// The same allocator as the gateway uses.
 #[global_allocator]
@@ -137,7 +142,6 @@ fn main() {
 }
 
 /// Runs a benchmark that starts Hookgate's programs itself.
-#[allow(clippy::print_stdout, reason = "a program for people")]
 fn measure(arguments: &[&str]) -> queue::Result<()> {
     match *arguments {
         ["end-to-end", gateway, qhook, rounds, output] => {
@@ -239,7 +243,6 @@ fn deliveries(
 
 /// Sends the load. Prints the number of measured deliveries, the 50th, 99th and 99.9th latency percentiles in ms, and
 /// the number of failures.
-#[allow(clippy::print_stdout, reason = "a program for people")]
 fn load(load: open_loop::Load) {
     let taken = open_loop::run(load).expect("connections");
     let [p50, p99, p999] = [500, 990, 999].map(|of_1000| ms(taken.permille(of_1000)));
@@ -248,7 +251,6 @@ fn load(load: open_loop::Load) {
 }
 
 /// Repeatedly appends 4 KiB to a file and syncs it. Prints the 50th and 99th latency percentiles in ms.
-#[allow(clippy::print_stdout, reason = "a program for people")]
 fn fsync(directory: &str) -> std::io::Result<()> {
     use std::io::Write;
     let path = std::path::Path::new(directory).join("fsync");
@@ -273,7 +275,6 @@ enum Rung {
 }
 
 #[tokio::main]
-#[allow(clippy::print_stdout, reason = "a program for people")]
 async fn serve(rung: Rung) {
     let rung = Arc::new(rung);
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0")
@@ -319,7 +320,6 @@ async fn answer(
 }
 
 /// Alternates native and sandboxed verification on one thread and prints the results.
-#[allow(clippy::print_stdout, reason = "a program for people")]
 fn compare() {
     let (key, plugin, setup) = (native_key(), github(), setup());
     println!("| body | native us | sandbox us | added us | ratio |\n|---|---|---|---|---|");
@@ -354,4 +354,9 @@ fn time(rounds: u32, mut call: impl FnMut() -> bool) -> Duration {
 fn median(mut times: Vec<Duration>) -> Duration {
     times.sort();
     times[times.len() / 2]
+}
+
+/// Waits for all tasks, and returns the first error.
+async fn join_all(tasks: tokio::task::JoinSet<queue::Result<()>>) -> queue::Result<()> {
+    tasks.join_all().await.into_iter().collect()
 }

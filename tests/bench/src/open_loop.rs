@@ -20,6 +20,8 @@ use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
+use crate::api::Connection;
+
 /// The initial period that is not measured, while connections and caches warm up.
 pub const WARM_UP: Duration = Duration::from_millis(500);
 
@@ -161,7 +163,7 @@ impl Schedule {
 
     /// Sends due deliveries on one connection until none remain. Deliveries that were already released are sent even
     /// after the scheduled end.
-    async fn deliver(&self, mut connection: SendRequest<Full<Bytes>>) {
+    async fn deliver(&self, mut connection: Connection) {
         let counted_from = self.start + WARM_UP;
         loop {
             if let Ok(permit) = self.due.acquire().await {
@@ -189,16 +191,13 @@ impl Schedule {
     }
 }
 
-pub async fn attempt(
-    connection: &mut SendRequest<Full<Bytes>>,
-    request: Request<Full<Bytes>>,
-) -> bool {
+pub async fn attempt(connection: &mut Connection, request: Request<Full<Bytes>>) -> bool {
     status(connection, request).await == Some(StatusCode::ACCEPTED)
 }
 
 /// Sends a request, reads the whole response, and returns its status.
 pub async fn status(
-    connection: &mut SendRequest<Full<Bytes>>,
+    connection: &mut Connection,
     request: Request<Full<Bytes>>,
 ) -> Option<StatusCode> {
     connection.ready().await.ok()?;
@@ -207,7 +206,7 @@ pub async fn status(
     Some(head.status)
 }
 
-pub async fn connect(address: SocketAddr) -> std::io::Result<SendRequest<Full<Bytes>>> {
+pub async fn connect(address: SocketAddr) -> std::io::Result<Connection> {
     let stream = TcpStream::connect(address).await?;
     stream.set_nodelay(true)?;
     let (sender, connection) = handshake(TokioIo::new(stream))

@@ -1,12 +1,6 @@
 //! Benchmarks parking, which sets aside the events of an ordering key whose delivery keeps failing. Measures how one
 //! such key affects the other keys, and how long the commands take with 100,000 parked events.
 
-#![allow(
-    clippy::print_stdout,
-    clippy::print_stderr,
-    reason = "a program for people"
-)]
-
 use std::net::SocketAddr;
 use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex};
@@ -20,7 +14,7 @@ use tokio::task::{JoinSet, block_in_place};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::decision::{plugin, signature};
-use crate::queue::{Queue, Result, memory};
+use crate::queue::{Queue, Result};
 use crate::worker::Worker;
 
 const KEYS: u32 = 100;
@@ -113,11 +107,7 @@ async fn run(gateway: &str, program: &str, has_poison: bool) -> Result<Vec<(u32,
         .collect();
     sleep_until(repaired).await;
     command(program, &queue, "replay --all")?;
-    senders
-        .join_all()
-        .await
-        .into_iter()
-        .collect::<Result<()>>()?;
+    crate::join_all(senders).await?;
     emptied(&queue).await?;
     let effects = effects.lock().expect("no panic").clone();
     for key in 0..KEYS {
@@ -194,7 +184,7 @@ pub async fn large(gateway: &str, programs: &[&str]) -> Result<()> {
         for program in programs {
             let list = || command(program, &queue, "parked list");
             let worker = Worker::start(program, &queue, Duration::ZERO, "", |_| true).await?;
-            let (running, memory) = (list()?, memory(&worker.process)?);
+            let (running, memory) = (list()?, worker.program.memory()?);
             drop(worker);
             println!(
                 "| {program} | {running:.0?} | {:.1?} | {:.0?} | {memory} |",
@@ -214,7 +204,7 @@ pub async fn large(gateway: &str, programs: &[&str]) -> Result<()> {
             );
         }
         worker.called(LARGE).await?;
-        println!("\n{} MiB after that\n", memory(&worker.process)?);
+        println!("\n{} MiB after that\n", worker.program.memory()?);
     }
     Ok(())
 }

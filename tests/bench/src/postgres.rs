@@ -3,8 +3,6 @@
 //!
 //! Both use 10 connections to one server with default settings, and run in alternating rounds on empty tables.
 
-#![allow(clippy::print_stderr, reason = "a program for people")]
-
 use std::process::Command;
 use std::time::{Duration, Instant};
 

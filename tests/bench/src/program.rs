@@ -79,13 +79,7 @@ impl Program {
         variables: &[(&str, &str)],
     ) -> Result<Self> {
         std::fs::write(config, text)?;
-        Self::spawn(
-            Command::new(program)
-                .args([command, "--config"])
-                .arg(config)
-                .envs([("SECRET", SECRET), ("RUST_LOG", "error")])
-                .envs(variables.iter().copied()),
-        )
+        Self::spawn(Self::command(program, command, config).envs(variables.iter().copied()))
     }
 
     /// Runs a command, and waits for its `ready:` line.
@@ -104,6 +98,33 @@ impl Program {
         }
     }
 
+    /// Returns the command that runs a subcommand of `program` with a configuration file.
+    pub fn command(program: &str, subcommand: &str, config: &Path) -> Command {
+        let mut command = Command::new(program);
+        command.args([subcommand, "--config"]).arg(config);
+        command.envs([("SECRET", SECRET), ("RUST_LOG", "error")]);
+        command
+    }
+
+    /// Returns the value of a gateway's first metric whose line starts with `name`.
+    pub async fn metric(&self, name: &str) -> Result<u64> {
+        let (_, page) = hookgate::http::client::get(self.addresses[1], "/metrics").await?;
+        let value = |line: &str| line.strip_prefix(name)?.trim().parse().ok();
+        let value = String::from_utf8_lossy(&page).lines().find_map(value);
+        Ok(value.ok_or("no such metric")?)
+    }
+
+    /// Returns the anonymous resident memory, in whole MiB.
+    pub fn memory(&self) -> Result<u64> {
+        Ok(self.kibibytes("RssAnon:")? >> 10)
+    }
+
+    fn kibibytes(&self, field: &str) -> Result<u64> {
+        let status = std::fs::read_to_string(format!("/proc/{}/status", self.process.id()))?;
+        let mut words = status.split_whitespace().skip_while(|word| *word != field);
+        Ok(words.nth(1).ok_or("no such field")?.parse()?)
+    }
+
     pub fn signal(&self, signal: Signal) -> Result<()> {
         Ok(kill_process(Pid::from_child(&self.process), signal)?)
     }
@@ -119,9 +140,7 @@ impl Program {
 
     /// Returns a size from `/proc/PID/status`, such as `VmRSS:`.
     pub fn mebibytes(&self, field: &str) -> Result<f64> {
-        let status = std::fs::read_to_string(format!("/proc/{}/status", self.process.id()))?;
-        let mut words = status.split_whitespace().skip_while(|word| *word != field);
-        Ok(words.nth(1).ok_or("no such field")?.parse::<f64>()? / 1024.0)
+        Ok(crate::report::float(self.kibibytes(field)?) / 1024.0)
     }
 
     pub fn cpu_time(&self) -> Result<Duration> {

@@ -146,11 +146,7 @@ impl Provider {
                 Ok(())
             });
         }
-        senders
-            .join_all()
-            .await
-            .into_iter()
-            .collect::<Result<()>>()?;
+        crate::join_all(senders).await?;
         self.sent = next.load(Relaxed).min(end);
         Ok(f64::from(self.sent - first) / began.elapsed().as_secs_f64())
     }

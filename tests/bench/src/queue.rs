@@ -4,12 +4,6 @@
 //! the medians. The deep queue is then drained. Each message has a 2 KiB body and its own message group, which is the
 //! most expensive case for the queue.
 
-#![allow(
-    clippy::print_stdout,
-    clippy::print_stderr,
-    reason = "a program for people"
-)]
-
 use std::io::{BufRead as _, BufReader};
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
@@ -25,7 +19,8 @@ use hookgate_process::clock::{Deadline, SharedClock, SystemClock};
 use tempfile::TempDir;
 use tokio::task::JoinSet;
 
-use crate::program::disk_use;
+use crate::decision::SECRET;
+use crate::program::{Program, disk_use};
 use crate::provider::{BODY_LENGTH, text};
 
 pub type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
@@ -33,25 +28,18 @@ pub type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + S
 const TURN: u32 = 1_000;
 const TURNS: u32 = 15;
 const SENDERS: u32 = 256;
-pub const SECRET: &str = "a secret for the ladder only";
 const CONFIG: &str = "server.listen = '127.0.0.1:0'\nadmin.listen = '127.0.0.1:0'\nplugins.directory = '.'\n\
     queue.listen = { address = '127.0.0.1:0', access_keys.ladder = 'env:SECRET' }\n";
 
 /// A gateway whose embedded queue was filled before it started.
 pub struct Queue {
-    gateway: Child,
+    gateway: Program,
     sqs: Client,
     pub url: String,
     /// The address on which the gateway accepts webhooks.
     pub ingress: std::net::SocketAddr,
     pub directory: TempDir,
     start: Duration,
-}
-
-impl Drop for Queue {
-    fn drop(&mut self) {
-        let _ = self.gateway.kill().and_then(|()| self.gateway.wait());
-    }
 }
 
 pub fn message(number: u32, keys: u32) -> Message {
@@ -74,16 +62,6 @@ pub fn message(number: u32, keys: u32) -> Message {
     }
 }
 
-/// Returns the anonymous (not file-backed) resident memory of a process, in MiB.
-pub fn memory(process: &Child) -> Result<u64> {
-    let status = std::fs::read_to_string(format!("/proc/{}/status", process.id()))?;
-    let mut words = status
-        .split_whitespace()
-        .skip_while(|word| *word != "RssAnon:");
-    let memory: u64 = words.nth(1).ok_or("no RssAnon")?.parse()?;
-    Ok(memory >> 10)
-}
-
 pub async fn filled(depth: u32, keys: u32) -> Result<TempDir> {
     let (directory, clock): (_, SharedClock) = (tempfile::tempdir()?, Arc::new(SystemClock));
     let lease = Deadline::start(&clock, Duration::from_hours(1));
@@ -102,11 +80,7 @@ pub async fn filled(depth: u32, keys: u32) -> Result<TempDir> {
             Ok(())
         });
     }
-    senders
-        .join_all()
-        .await
-        .into_iter()
-        .collect::<Result<()>>()?;
+    crate::join_all(senders).await?;
     Ok(directory)
 }
 
@@ -120,24 +94,16 @@ impl Queue {
         let config = directory.path().join("hookgate.toml");
         std::fs::write(&config, format!("{CONFIG}{more}"))?;
         let began = Instant::now();
-        let mut gateway = Command::new(program)
-            .args(["serve", "--config"])
-            .arg(config)
-            .envs([("SECRET", SECRET), ("RUST_LOG", "error")])
-            .stdout(Stdio::piped())
-            .spawn()?;
-        let mut ready = String::new();
-        BufReader::new(gateway.stdout.as_mut().ok_or("no output")?).read_line(&mut ready)?;
+        let gateway = Program::spawn(&mut Program::command(program, "serve", &config))?;
         let start = began.elapsed();
-        let (_, endpoint) = ready
-            .trim()
-            .split_once(" queue ")
-            .ok_or("the gateway did not start")?;
-        let ingress = ready.split([' ', '/']).find_map(|word| word.parse().ok());
+        let [ingress, _, listener] = gateway.addresses[..] else {
+            return Err("the gateway has no queue listener".into());
+        };
+        let endpoint = format!("http://{listener}");
         let config = Config::builder()
             .behavior_version(BehaviorVersion::latest())
             .region(Region::new("us-east-1"))
-            .endpoint_url(endpoint)
+            .endpoint_url(&endpoint)
             .credentials_provider(Credentials::new("ladder", SECRET, None, None, "ladder"))
             .http_client(aws_smithy_http_client::Builder::new().build_http());
         let sqs = Client::from_conf(config.build());
@@ -145,7 +111,7 @@ impl Queue {
             gateway,
             sqs,
             url: format!("{endpoint}/000000000000/events.fifo"),
-            ingress: ingress.ok_or("no address for deliveries")?,
+            ingress,
             directory,
             start,
         })
@@ -163,7 +129,7 @@ impl Queue {
                 Ok(())
             });
         }
-        all.join_all().await.into_iter().collect::<Result<()>>()?;
+        crate::join_all(all).await?;
         Ok(began.elapsed())
     }
 
@@ -189,7 +155,7 @@ impl Queue {
         Ok(format!(
             "{} MiB on disk, {} MiB in memory",
             disk_use(&self.directory.path().join("data")) >> 20,
-            memory(&self.gateway)?
+            self.gateway.memory()?
         ))
     }
 }

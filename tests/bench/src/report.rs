@@ -40,7 +40,6 @@ impl<const N: usize> Table<N> {
         rows.collect()
     }
 
-    #[expect(clippy::print_stdout, reason = "a program for people")]
     pub fn print(&self) {
         println!("{self}");
     }

@@ -3,12 +3,6 @@
 //! Each of 100 connections sends the 2 KiB GitHub events of one ordering key, one after another. A round lasts from the
 //! first delivery until the application has received the last event. The setups take turns, and the tables show medians.
 
-#![allow(
-    clippy::print_stdout,
-    clippy::print_stderr,
-    reason = "a program for people"
-)]
-
 mod paired;
 pub mod reshape;
 pub mod tracing;
@@ -33,7 +27,7 @@ use crate::open_loop::{attempt, connect};
 use crate::program::{
     HEAD, Program, SOURCE, TEXT_LENGTH, destination, event_id, github_event_with,
 };
-use crate::queue::{Result, memory};
+use crate::queue::Result;
 use crate::{median, worker};
 
 const KEYS: u32 = 100;
@@ -75,7 +69,7 @@ impl Setup<'_> {
                         destination(&format!("https://{application}/{n}"))
                     )?;
                 }
-                Ok(vec![Program::start(gateway, "serve", &config, &text)?])
+                Ok(vec![Program::serve(gateway, directory, &text)?])
             }
             Self::Reshaped(variant) => {
                 Ok(vec![variant.start(gateway, &config, application).await?])
@@ -101,10 +95,9 @@ impl Setup<'_> {
             Self::TwoProcesses(worker) => {
                 let listener =
                     "queue.listen = { address = '127.0.0.1:0', access_keys.ladder = 'env:SECRET' }";
-                let gateway = Program::start(
+                let gateway = Program::serve(
                     gateway,
-                    "serve",
-                    &config,
+                    directory,
                     &format!("{HEAD}{listener}\n[tenants.t]\n{SOURCE}"),
                 )?;
                 let text = format!(
@@ -158,10 +151,7 @@ async fn round(setup: Setup<'_>, gateway: &str, events: u32) -> Result<Round> {
     let programs = setup.start(gateway, directory.path(), application).await?;
     let (start_time, idle_mebibytes) = (
         began.elapsed(),
-        programs
-            .iter()
-            .map(|program| memory(&program.process))
-            .sum::<Result<_>>()?,
+        programs.iter().map(Program::memory).sum::<Result<_>>()?,
     );
     let next: Arc<[AtomicU32]> = (0..KEYS).map(|_| AtomicU32::new(0)).collect();
     let (expected, calls) = (Arc::clone(&next), Arc::new(Semaphore::new(0)));

@@ -38,7 +38,6 @@ const TABLE: &str = "claims";
 
 /// Runs Redis behind a delaying proxy until the process is killed. Prints the proxy's address.
 #[tokio::main(flavor = "current_thread")]
-#[allow(clippy::print_stdout, reason = "a program for people")]
 pub async fn redis(delay: Duration) {
     let redis = Redis::start(&[]).expect("a server");
     let address = behind(redis.address(), delay).await.expect("a port");
@@ -48,7 +47,6 @@ pub async fn redis(delay: Duration) {
 
 /// Runs the DynamoDB emulator and the fake SQS until the process is killed. Prints their addresses.
 #[tokio::main]
-#[allow(clippy::print_stdout, reason = "a program for people")]
 pub async fn aws(delay: Duration) {
     let dynamodb = dynamodb().await.expect("a port");
     let dynamodb = behind(dynamodb, delay).await.expect("a port");

@@ -1,12 +1,6 @@
 //! Benchmarks the worker on the embedded queue: its throughput compared with a plain AWS SDK loop, and its memory use
 //! with a slow destination.
 
-#![allow(
-    clippy::print_stdout,
-    clippy::print_stderr,
-    reason = "a program for people"
-)]
-
 use std::convert::Infallible;
 use std::io::{BufRead as _, BufReader};
 use std::net::SocketAddr;
@@ -25,23 +19,18 @@ use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
-use crate::queue::{Queue, Result, SECRET, memory};
+use crate::decision::SECRET;
+use crate::program::Program;
+use crate::queue::{Queue, Result};
 
 const TURN: u32 = 10_000;
 const TURNS: u32 = 7;
 
 /// A worker process, with a destination that runs in the benchmark process.
 pub struct Worker {
-    pub process: Child,
-    admin: SocketAddr,
+    pub program: Program,
     /// Gains one permit for each request that the destination receives.
     calls: Arc<Semaphore>,
-}
-
-impl Drop for Worker {
-    fn drop(&mut self) {
-        let _ = self.process.kill().and_then(|()| self.process.wait());
-    }
 }
 
 /// A function that decides from the request headers whether the destination accepts an event.
@@ -110,15 +99,8 @@ impl Worker {
             ("SECRET", SECRET),
             ("HOOKGATE_LOG", "error,hookgate_consumer::work=off"),
         ]);
-        let (mut process, mut ready) = (command.stdout(Stdio::piped()).spawn()?, String::new());
-        BufReader::new(process.stdout.as_mut().ok_or("no output")?).read_line(&mut ready)?;
-        let admin = ready
-            .trim()
-            .trim_start_matches("ready: admin http://")
-            .parse()?;
         Ok(Self {
-            process,
-            admin,
+            program: Program::spawn(&mut command)?,
             calls: Arc::new(Semaphore::new(0)),
         })
     }
@@ -131,7 +113,7 @@ impl Worker {
     }
 
     pub async fn metric(&self, name: &str) -> Result<u32> {
-        let (_, page) = hookgate::http::client::get(self.admin, "/metrics").await?;
+        let (_, page) = hookgate::http::client::get(self.program.addresses[0], "/metrics").await?;
         let name = format!("hookgate_worker_{name} ");
         let value = str::from_utf8(&page)?
             .lines()
@@ -241,7 +223,7 @@ pub async fn backlog(gateway: &str, program: &str, depth: u32) -> Result<()> {
         println!(
             "| {} | {} | {held} | {lost} |",
             depth / 10 * tenth,
-            memory(&worker.process)?
+            worker.program.memory()?
         );
     }
     worker.idle().await?;

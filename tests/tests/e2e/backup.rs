@@ -14,6 +14,7 @@ use hookgate_tests::gateway::{self, Gateway, provider_id};
 use hookgate_tests::http_server::MockServer;
 use hookgate_tests::poll::until;
 use hookgate_tests::provider::{Answer, Connection};
+use hookgate_tests::site::Site;
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -26,7 +27,7 @@ const ENVIRONMENT: [(&str, &str); 2] = [("ORDERS_SECRET", SECRET), ("ADMIN_TOKEN
 /// A gateway's directory and its destination. The destination rejects the events of the customer `poison`, never
 /// responds to those of `held`, and accepts all others.
 struct Machine {
-    directory: TempDir,
+    site: Site,
     application: MockServer,
 }
 
@@ -55,24 +56,19 @@ impl Machine {
 
         let directory = world::configured(&config);
         Self {
-            directory,
+            site: Site::for_gateway(directory, &ENVIRONMENT),
             application,
         }
     }
 
     fn path(&self, name: &str) -> PathBuf {
-        self.directory.path().join(name)
-    }
-
-    async fn start(&self) -> Gateway {
-        Gateway::serve(self.directory.path(), &ENVIRONMENT).await
+        self.site.path().join(name)
     }
 
     /// Runs `hookgate backup`, checks its exit code and returns its output.
     async fn backup(&self, arguments: &[&str], code: i32) -> String {
-        let mut command = gateway::command(self.directory.path());
-        command.arg("backup").args(arguments).envs(ENVIRONMENT);
-        cli::expect(&mut command, code).await.text()
+        let mut command = self.site.command("backup");
+        cli::expect(command.args(arguments), code).await.text()
     }
 
     /// Moves the stores of the backup in `copy` to a new machine, and starts a gateway there.
@@ -83,7 +79,7 @@ impl Machine {
         }
         let left = fs::read_dir(self.path("copy")).expect("the backup");
         assert_eq!(left.count(), 1, "only the digests are left");
-        let gateway = machine.start().await;
+        let gateway = machine.site.serve().await;
         (machine, gateway)
     }
 
@@ -130,7 +126,7 @@ fn mode(path: &Path) -> u32 {
 #[tokio::test]
 async fn a_backup_under_load_has_every_undelivered_event_and_every_claim() {
     let machine = Machine::new("").await;
-    let gateway = machine.start().await;
+    let gateway = machine.site.serve().await;
     park_two(&gateway).await;
     let (accepted, is_done) = (RefCell::new(Vec::new()), Cell::new(false));
     let load = async |customer: &'static str| {
@@ -174,7 +170,7 @@ async fn a_backup_under_load_has_every_undelivered_event_and_every_claim() {
 #[tokio::test]
 async fn a_stopped_gateway_is_backed_up_without_changing_its_files() {
     let machine = Machine::new("").await;
-    let gateway = machine.start().await;
+    let gateway = machine.site.serve().await;
     park_two(&gateway).await;
     gateway.stop().await;
     let before = machine.files();
@@ -188,7 +184,7 @@ async fn a_stopped_gateway_is_backed_up_without_changing_its_files() {
 #[tokio::test]
 async fn a_killed_gateway_is_backed_up_without_changing_its_files() {
     let machine = Machine::new("").await;
-    let gateway = machine.start().await;
+    let gateway = machine.site.serve().await;
     park_two(&gateway).await;
     send(&gateway, "held-1", "held").await;
     gateway.kill().await.expect("an exit");
@@ -224,7 +220,7 @@ async fn without_embedded_data_the_command_says_so_and_creates_nothing() {
 #[tokio::test]
 async fn a_backup_needs_the_admin_token() {
     let machine = Machine::new("token = \"env:ADMIN_TOKEN\"\n").await;
-    let gateway = machine.start().await;
+    let gateway = machine.site.serve().await;
     let admin = gateway.admin.to_string();
     let output = machine.backup(&["copy", "--admin", &admin], 1).await;
     assert_contains(&output, "401");
@@ -237,13 +233,13 @@ async fn a_backup_needs_the_admin_token() {
 #[tokio::test]
 async fn a_parking_file_that_another_process_holds_is_never_left_out() {
     let machine = Machine::new("").await;
-    let stopped = machine.start().await.terminate().await;
+    let stopped = machine.site.serve().await.terminate().await;
     assert!(stopped.expect("an exit").success());
-    let mut command = gateway::command(machine.directory.path());
+    let mut command = gateway::command(machine.site.path());
     command
         .args(["serve", "--role", "gateway"])
         .envs(ENVIRONMENT);
-    let gateway = Gateway::launch(command, machine.directory.path()).await;
+    let gateway = Gateway::launch(command, machine.site.path()).await;
     let output = machine.backup(&["unlocked"], 0).await;
     assert_contains(&output, "0 waiting or parked events");
 

@@ -5,6 +5,7 @@ use std::path::Path;
 use hookgate_backends::aws::Aws;
 use hookgate_backends::kafka::{Kafka, PASSWORD, TOPIC, USER};
 use hookgate_tests::assert::assert_contains;
+use hookgate_tests::cli;
 use hookgate_tests::gateway::{self, Gateway};
 use hookgate_tests::poll::until;
 use hookgate_tests::provider::Connection;
@@ -137,9 +138,7 @@ async fn sqs(account: &str, operation: &str, body: Value) -> Value {
     ])
     .args(["-H", &format!("x-amz-target: AmazonSQS.{operation}")])
     .args(["-d", &body.to_string(), &stand_in().endpoint()]);
-    let output = curl.output().await.unwrap();
-    assert!(output.status.success(), "{output:?}");
-    serde_json::from_slice(&output.stdout).unwrap()
+    serde_json::from_str(&cli::expect(&mut curl, 0).await.stdout).unwrap()
 }
 
 #[tokio::test]

@@ -9,9 +9,7 @@ use hookgate_tests::sign;
 use tempfile::TempDir;
 use tokio::time::timeout;
 
-use crate::world;
-
-const SECRET: &str = "a secret that only this test knows";
+use crate::world::{self, SECRET};
 
 /// A gateway with the source `acme/github`.
 struct GithubGateway {
@@ -23,7 +21,7 @@ impl GithubGateway {
     async fn start() -> Self {
         let config = world::head() + &world::github("acme", "SECRET");
         let directory = world::configured(&config);
-        let gateway = Gateway::serve(directory.path(), &[("SECRET", SECRET)]).await;
+        let gateway = world::serve(directory.path()).await;
         // The command reads the admin listener's port from its configuration.
         let admin = format!("[admin]\nlisten = \"{}\"", gateway.admin);
         let config = config.replace("[admin]\nlisten = \"127.0.0.1:0\"", &admin);

@@ -15,9 +15,7 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use crate::world;
-
-const SECRET: &str = "a secret that only this test knows";
+use crate::world::{self, SECRET};
 
 /// A gateway with the sources `acme/orders` and `acme/refunds`.
 struct CommandShop {
@@ -34,7 +32,7 @@ impl CommandShop {
         let sources = ["orders", "refunds"].map(|name| world::orders("acme", name, "SECRET"));
         let config = head.to_owned() + &sources.concat();
         let directory = world::configured(&config);
-        let gateway = Gateway::serve(directory.path(), &[("SECRET", SECRET)]).await;
+        let gateway = world::serve(directory.path()).await;
         Self { directory, gateway }
     }
 
@@ -43,8 +41,7 @@ impl CommandShop {
         for id in ids {
             let source = format!("acme/{source}");
             let order = world::order(&source, SECRET, &format!("o-{id}"), "c-1", "");
-            let answer = connection.send(&order).await;
-            assert_eq!(answer.status, 202);
+            connection.assert_status(&order, 202).await;
         }
     }
 

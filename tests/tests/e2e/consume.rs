@@ -21,9 +21,8 @@ use hookgate_tests::gateway::{self, Gateway};
 use hookgate_tests::provider::Connection;
 use tempfile::TempDir;
 
-use crate::world;
+use crate::world::{self, SECRET};
 
-const SECRET: &str = "a secret that only this test knows";
 pub const ACCESS_SECRET: &str = "an-access-secret-of-the-tests";
 
 const LISTEN: &str =

@@ -101,10 +101,6 @@ fn folder() -> TempDir {
     directory
 }
 
-async fn serve(directory: &Path) -> Gateway {
-    Gateway::serve(directory, &[]).await
-}
-
 fn push(id: &str) -> Signed {
     sign::github("acme/github", SECRET, id, &format!(r#"{{"note":"{id}"}}"#))
 }
@@ -137,7 +133,7 @@ async fn status(to: SocketAddr, signed: &Signed) -> u16 {
 async fn listen_posts_a_sources_new_events_as_the_worker_does_and_leaves_them_in_the_queue() {
     let (directory, application) = (folder(), Destination::default());
     let (here, at) = (directory.path(), application.listen().await.unwrap());
-    let gateway = serve(here).await;
+    let gateway = Gateway::serve(here, &[]).await;
     assert_eq!(status(gateway.ingress, &charge("evt_0", 0)).await, 202);
     let to = format!("http://localhost:{}/hooks", at.port());
     let (mut listen, _) =
@@ -186,7 +182,7 @@ async fn listen_posts_a_sources_new_events_as_the_worker_does_and_leaves_them_in
 #[tokio::test]
 async fn listen_waits_for_a_stopped_application_and_goes_on_after_a_refusal() {
     let (directory, application, later) = (folder(), Destination::default(), port());
-    let gateway = serve(directory.path()).await;
+    let gateway = Gateway::serve(directory.path(), &[]).await;
     for id in ["evt_1", "evt_2"] {
         assert_eq!(status(gateway.ingress, &charge(id, 0)).await, 202);
     }
@@ -220,7 +216,7 @@ async fn listen_waits_for_a_stopped_application_and_goes_on_after_a_refusal() {
 async fn listen_follows_a_gateway_over_restarts_with_its_data_and_without() {
     let directory = folder();
     let here = directory.path();
-    let mut gateway = serve(here).await;
+    let mut gateway = Gateway::serve(here, &[]).await;
     let (mut listen, _) = Running::start(here, "listen").await;
     for (id, sequence, is_wiped) in [
         ("a", 1, false),
@@ -244,7 +240,7 @@ async fn listen_follows_a_gateway_over_restarts_with_its_data_and_without() {
         if is_wiped {
             fs::remove_dir_all(here.join("data")).unwrap();
         }
-        gateway = serve(here).await;
+        gateway = Gateway::serve(here, &[]).await;
         assert_eq!(listen.line().await, "the gateway is reachable again");
     }
     let Running { mut child, lines } = listen;
@@ -258,7 +254,7 @@ async fn listen_follows_a_gateway_over_restarts_with_its_data_and_without() {
 async fn wiped(gateway: Gateway, directory: &Path) -> Gateway {
     gateway.terminate().await.unwrap();
     fs::remove_dir_all(directory.join("data")).unwrap();
-    let gateway = serve(directory).await;
+    let gateway = Gateway::serve(directory, &[]).await;
     assert_eq!(status(gateway.ingress, &charge("restarted", 0)).await, 202);
     gateway
 }
@@ -266,7 +262,7 @@ async fn wiped(gateway: Gateway, directory: &Path) -> Gateway {
 #[tokio::test]
 async fn listen_shows_new_data_that_came_while_it_waited_for_the_application() {
     let directory = folder();
-    let gateway = serve(directory.path()).await;
+    let gateway = Gateway::serve(directory.path(), &[]).await;
     let application = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let line = format!("listen --to http://{}", application.local_addr().unwrap());
     let (mut listen, _) = Running::start(directory.path(), &line).await;
@@ -288,7 +284,7 @@ async fn tail_shows_new_data_that_came_while_it_waited_for_its_reader() {
     // These events fit in one page of results, but their output exceeds a pipe's buffer.
     const EVENTS: usize = 40;
     let directory = folder();
-    let gateway = serve(directory.path()).await;
+    let gateway = Gateway::serve(directory.path(), &[]).await;
     for number in 0..EVENTS {
         let body = format!(r#"{{"note":"{number:04000}"}}"#);
         let large = sign::github("acme/github", SECRET, &number.to_string(), &body);
@@ -307,7 +303,7 @@ async fn tail_shows_new_data_that_came_while_it_waited_for_its_reader() {
 async fn what_is_recorded_passes_plugin_test_and_is_replayed_byte_for_byte() {
     let directory = folder();
     let here = directory.path();
-    let gateway = serve(here).await;
+    let gateway = Gateway::serve(here, &[]).await;
     let (mut recorder, at) = record(here, "").await;
     let mut by_token = Signed::post("acme/token", &[], "{}");
     by_token.target = format!("/in/acme/token/more?key={}", SECRET.replace(' ', "%20"));
@@ -342,7 +338,7 @@ async fn what_is_recorded_passes_plugin_test_and_is_replayed_byte_for_byte() {
     let first = gateway.queued().await;
     gateway.terminate().await.unwrap();
     fs::remove_dir_all(here.join("data")).unwrap();
-    let gateway = serve(here).await;
+    let gateway = Gateway::serve(here, &[]).await;
     let (code, text) = said(here, "replay deliveries").await;
     assert_eq!(
         (code, text.matches("202 Accepted").count()),
@@ -388,7 +384,7 @@ async fn an_old_recording_is_signed_anew_and_a_forged_one_is_not() {
             .await
             .contains("503 (cannot reach the gateway at")
     );
-    let gateway = serve(here).await;
+    let gateway = Gateway::serve(here, &[]).await;
     let forged = sign::github("acme/github", "another secret", "forged", "{}");
     assert_eq!(status(at, &forged).await, 401);
     assert_eq!(status(at, &push("edited")).await, 202);
@@ -424,7 +420,7 @@ async fn an_old_recording_is_signed_anew_and_a_forged_one_is_not() {
 async fn what_is_not_recorded_is_told_and_goes_on_all_the_same() {
     let directory = folder();
     let here = directory.path();
-    let gateway = serve(here).await;
+    let gateway = Gateway::serve(here, &[]).await;
     fs::create_dir(here.join("kept")).unwrap();
     fs::write(here.join("kept/000041-acme.stripe.json"), "").unwrap();
     let (mut recorder, at) = record(here, "acme/github --out kept --limit 2").await;
@@ -499,7 +495,7 @@ async fn refused(directory: &Path, line: &str, words: &str) {
 #[tokio::test]
 async fn what_keeps_listen_or_record_from_starting_is_said_with_what_to_do() {
     let directory = folder();
-    let gateway = serve(directory.path()).await;
+    let gateway = Gateway::serve(directory.path(), &[]).await;
     let (round, taken) = (gateway.ingress, gateway.admin);
     for (line, words) in [
         ("listen acme/githb", "hint: did you mean `acme/github`?"),
@@ -529,7 +525,7 @@ async fn what_keeps_listen_or_record_from_starting_is_said_with_what_to_do() {
 async fn files_that_cannot_be_replayed_or_tested_are_named_and_nothing_is_sent() {
     let directory = folder();
     let here = directory.path();
-    let _gateway = serve(here).await;
+    let _gateway = Gateway::serve(here, &[]).await;
     fs::create_dir(here.join("empty")).unwrap();
     fs::write(here.join("wide.json"), b"\xff\xfe[\0]\0").unwrap();
     for (name, target) in [

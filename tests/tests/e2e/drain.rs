@@ -16,13 +16,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use crate::world;
-
-const SECRET: &str = "a secret that only this test knows";
-
-async fn start(directory: &Path) -> Gateway {
-    Gateway::serve(directory, &[("SECRET", SECRET)]).await
-}
+use crate::world::{self, SECRET};
 
 /// Starts a gateway with this `drain_delay`.
 async fn gateway(drain_delay: &str) -> (TempDir, Gateway) {
@@ -32,7 +26,7 @@ async fn gateway(drain_delay: &str) -> (TempDir, Gateway) {
     );
     let config = head + &world::orders("acme", "orders", "SECRET");
     let directory = world::configured(&config);
-    let gateway = start(directory.path()).await;
+    let gateway = world::serve(directory.path()).await;
     (directory, gateway)
 }
 
@@ -103,7 +97,7 @@ async fn becomes_unready(admin: SocketAddr) {
 
 /// Starts a new gateway in `directory` and returns the event ids in its queue, in order.
 async fn held(directory: &Path) -> Vec<String> {
-    let gateway = start(directory).await;
+    let gateway = world::serve(directory).await;
     let events = gateway.queued().await;
     let id = |event: &serde_json::Value| event["attributes"]["ce-id"].as_str().map(str::to_owned);
     events.iter().filter_map(id).collect()
@@ -117,9 +111,8 @@ async fn deliveries_are_served_while_load_balancers_take_notice() {
     let unfinished = Unfinished::begin(&gateway, &order("unfinished")).await;
     gateway.signal(Signal::TERM).unwrap();
     becomes_unready(gateway.admin).await;
-    connection
-        .assert_status(&order("kept connection"), 202)
-        .await;
+    let webhook = order("kept connection");
+    connection.assert_status(&webhook, 202).await;
     gateway.assert_status(&order("new connection"), 202).await;
     let answer = unfinished.finish().await;
     assert!(answer.starts_with("HTTP/1.1 202"), "{answer}");
@@ -166,9 +159,8 @@ async fn a_second_signal_ends_it_at_once_and_loses_nothing() {
     connection.assert_status(&order("before"), 202).await;
     gateway.signal(Signal::TERM).unwrap();
     becomes_unready(gateway.admin).await;
-    connection
-        .assert_status(&order("while it drains"), 202)
-        .await;
+    let webhook = order("while it drains");
+    connection.assert_status(&webhook, 202).await;
     let _unfinished = Unfinished::begin(&gateway, &order("unfinished")).await;
     gateway.signal(Signal::TERM).unwrap();
     let status = timeout(DEADLINE, gateway.ended()).await.unwrap().unwrap();

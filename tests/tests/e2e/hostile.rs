@@ -17,21 +17,16 @@ use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use crate::world;
+use crate::world::{self, SECRET};
 
-const SECRET: &str = "a secret that only this test knows";
 const MIB: usize = 1 << 20;
-
-async fn start(directory: &Path) -> Gateway {
-    Gateway::serve(directory, &[("SECRET", SECRET)]).await
-}
 
 /// Starts a gateway with the lines `server` added to its `[server]` section, and warms it up with one delivery.
 async fn gateway(server: &str) -> (TempDir, Gateway) {
     let head = world::head().replace("[server]\n", &format!("[server]\n{server}\n"));
     let config = head + &world::orders("acme", "orders", "SECRET");
     let directory = world::configured(&config);
-    let gateway = start(directory.path()).await;
+    let gateway = world::serve(directory.path()).await;
     assert_eq!(status(&gateway, "warm").await, 202);
     (directory, gateway)
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use hookgate_tests::assert::assert_contains;
 use hookgate_tests::gateway::{self, Gateway};
 use hookgate_tests::poll::{DEADLINE, until};
+use hookgate_tests::site::Site;
 use hookgate_tests::{raw, sign};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -22,7 +23,7 @@ const SECRET: &str = "30313233343536373839616263646566";
 const SECRETS: [&str; 2] = [SECRET, "0123456789abcdef"];
 
 struct Rig {
-    directory: TempDir,
+    site: Site,
     gateway: Gateway,
 }
 
@@ -44,7 +45,10 @@ async fn limited(level: &str, limits: &str) -> Rig {
         .env("SECRET", SECRET)
         .env("RUST_LOG", level);
     let gateway = Gateway::launch(command, directory.path()).await;
-    Rig { directory, gateway }
+    Rig {
+        site: Site::for_gateway(directory, &[]),
+        gateway,
+    }
 }
 
 impl Rig {
@@ -65,7 +69,7 @@ impl Rig {
     /// Stops the gateway and returns its log.
     async fn log(self) -> String {
         self.gateway.terminate().await.expect("it ends");
-        let log = std::fs::read_to_string(self.directory.path().join("log")).expect("a log");
+        let log = self.site.read("log");
         for secret in SECRETS {
             assert!(!log.contains(secret), "a secret is logged:\n{log}");
         }
@@ -234,7 +238,7 @@ async fn closed_after(rig: &Rig, bytes: &[u8]) {
 impl Rig {
     /// Waits until a log line contains `what`, and returns that line, which must be the only one.
     async fn awaited(&self, what: &str) -> String {
-        let log = || std::fs::read_to_string(self.directory.path().join("log")).expect("a log");
+        let log = || self.site.read("log");
         until(what, async || log().contains(what)).await;
         line(&log(), what).to_owned()
     }
@@ -301,7 +305,10 @@ async fn what_a_stranger_sends_is_logged_harmless_redacted_and_bounded() {
             .args(["serve", "--log-format", format])
             .env("SECRET", SECRET);
         let gateway = Gateway::launch(command, directory.path()).await;
-        let rig = Rig { directory, gateway };
+        let rig = Rig {
+            site: Site::for_gateway(directory, &[]),
+            gateway,
+        };
         let end = format!("{OBEYED}{}?key={SECRET}", "x".repeat(5000));
         assert_eq!(rig.post(&format!("/{end}"), &[], b"").await, 404);
         assert_eq!(rig.post(&format!("/?key={SECRET}"), &[], b"").await, 404);

@@ -14,9 +14,7 @@ use hookgate_tests::site::Site;
 use ring::hmac;
 use serde_json::Value;
 
-use crate::world;
-
-const SECRET: &str = "a secret that only this test knows";
+use crate::world::{self, SECRET};
 
 /// Runs `hookgate check --offline` and returns its exit code and output.
 async fn check(directory: &Path) -> (Option<i32>, String) {
@@ -24,10 +22,6 @@ async fn check(directory: &Path) -> (Option<i32>, String) {
     command.args(["check", "--offline"]).env("SECRET", SECRET);
     let output = cli::run(&mut command).await;
     (output.code, output.stdout)
-}
-
-async fn start(directory: &Path) -> Gateway {
-    Gateway::serve(directory, &[("SECRET", SECRET)]).await
 }
 
 /// Returns the configuration of an `hmac` source, with one option replaced or added by the line `option`.
@@ -97,7 +91,7 @@ async fn nonsense_is_told_with_what_was_meant_and_costs_no_delivery() {
     let directory = world::configured(&config);
     let (code, said) = check(directory.path()).await;
     assert_eq!(code, Some(78), "{said}");
-    let gateway = start(directory.path()).await;
+    let gateway = world::serve(directory.path()).await;
     let ready = gateway.readiness().await;
     let unavailable = ready["unavailable_sources"].as_array().unwrap();
     let mut connection = Connection::to(gateway.ingress);
@@ -260,7 +254,7 @@ async fn tokens_and_their_times_may_be_in_one_of_several_places() {
 async fn a_change_to_nonsense_is_refused_while_serving() {
     let config = world::head() + &source("orders", "");
     let directory = world::configured(&config);
-    let gateway = start(directory.path()).await;
+    let gateway = world::serve(directory.path()).await;
     let bad = world::head() + &source("orders", "options.signed = \"{timestamp}.{body}\"");
     std::fs::write(directory.path().join("hookgate.toml"), bad).unwrap();
     until("the change is refused", async || {
@@ -285,7 +279,7 @@ async fn a_source_with_all_kinds_of_options_is_tried_out_and_works() {
     let directory = world::configured(&config);
     let (code, said) = check(directory.path()).await;
     assert_eq!(code, Some(0), "{said}");
-    let gateway = start(directory.path()).await;
+    let gateway = world::serve(directory.path()).await;
     let now = std::time::UNIX_EPOCH
         .elapsed()
         .unwrap()

@@ -142,3 +142,12 @@ impl Row {
         }
     }
 }
+
+/// Starts a gateway with the `hmac` source `s`, which has additional configuration lines.
+async fn hmac_gateway(lines: &str) -> (Site, Gateway) {
+    let lines = format!("options.header = \"X-Sig\"\noptions.id = \"json:/id\"\n{lines}");
+    let site = site().source("s", "hmac", &[("secret", KEY.as_bytes())], &lines);
+
+    let gateway = site.serve().await;
+    (site, gateway)
+}

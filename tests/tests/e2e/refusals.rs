@@ -22,10 +22,7 @@ use tempfile::TempDir;
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use crate::world;
-
-/// The secret of the correctly configured sources.
-const SECRET: &str = "a secret that only this test knows";
+use crate::world::{self, SECRET};
 
 /// The environment variables of every gateway in these tests.
 const ENVIRONMENT: [(&str, &str); 5] = [

@@ -48,14 +48,6 @@ fn served_by(server: &MockServer, sections: &str) -> String {
     )
 }
 
-/// Starts a server that responds with the status in the returned value.
-async fn switchable(status: u16) -> (MockServer, Arc<AtomicU16>) {
-    let status = Arc::new(AtomicU16::new(status));
-    let shared = Arc::clone(&status);
-    let server = MockServer::start(move |_| Some((shared.load(Ordering::SeqCst), String::new())));
-    (server.await.unwrap(), status)
-}
-
 /// Panics if `from` is missing, so that a changed guide cannot make a test call a real service.
 #[track_caller]
 fn replaced(text: &str, from: &str, to: &str) -> String {

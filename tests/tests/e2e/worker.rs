@@ -177,6 +177,12 @@ to = ["effects"]
         ]
     }
 
+    /// Makes the destination reject the order `id` with `status`.
+    fn refuse(&self, id: &str, status: u16) {
+        let event = format!("{SOURCE}{id}");
+        self.destination.refuse(&event, status);
+    }
+
     async fn worker(&self, failpoints: &str) -> Worker {
         let started = Worker::start(self.path(), &environment(&self.account, failpoints)).await;
         started.unwrap_or_else(|error| panic!("{error}: {}", self.log()))

@@ -13,6 +13,9 @@ use hookgate_tests::provider::Signed;
 use hookgate_tests::{gateway, sign};
 use tempfile::TempDir;
 
+/// The secret of most sources.
+pub const SECRET: &str = "a secret that only this test knows";
+
 /// Cargo's target directory for the plugin crates that tests build, so that their dependencies are compiled once.
 pub const PLUGIN_CRATES: &str = concat!(env!("CARGO_TARGET_TMPDIR"), "/plugin-crates");
 
@@ -145,4 +148,9 @@ pub fn component(manifest: &str, guest: &str) -> Vec<u8> {
         .replace("(;MANIFEST;)", &format!("{manifest:?}"))
         .replace("(;MANIFEST_LENGTH;)", &manifest.len().to_string());
     wat::parse_str(text).expect("a component")
+}
+
+/// Starts a gateway that has [`SECRET`] in the environment variable `SECRET`.
+pub async fn serve(directory: &Path) -> gateway::Gateway {
+    gateway::Gateway::serve(directory, &[("SECRET", SECRET)]).await
 }

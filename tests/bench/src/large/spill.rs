@@ -4,7 +4,6 @@ use std::time::{Duration, Instant};
 
 use tokio::task::JoinSet;
 
-use crate::history::metric;
 use crate::open_loop::{attempt, connect};
 use crate::program::{Program, github_event};
 use crate::queue::Result;
@@ -26,7 +25,7 @@ pub async fn rates(start: &dyn Fn(&str) -> Result<Program>) -> Result<()> {
     print_row("spilled", EVENTS, spilling);
 
     let gateway = start("")?;
-    let drained = async || metric(&gateway, "hookgate_spill_drained_total").await;
+    let drained = async || gateway.metric("hookgate_spill_drained_total").await;
     let remaining = u64::from(EVENTS - 1).saturating_sub(drained().await?);
     let began = Instant::now();
     while drained().await? < u64::from(EVENTS - 1) {

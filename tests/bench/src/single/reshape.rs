@@ -9,7 +9,6 @@ use serde_json::{Value, json};
 use super::{Setup, paired};
 use crate::api::{API, KEY, put, source};
 use crate::decision::SECRET;
-use crate::history::metric;
 use crate::open_loop::{attempt, connect};
 use crate::program::{HEAD, Program, SOURCE, github_event};
 use crate::queue::Result;
@@ -96,12 +95,10 @@ impl Variant<'_> {
         )
         .await;
         for _ in 0..3000 {
-            if metric(
-                &program,
-                r#"hookgate_worker_events_total{outcome="filtered"}"#,
-            )
-            .await
-            .is_ok_and(|count| count > 0)
+            if program
+                .metric(r#"hookgate_worker_events_total{outcome="filtered"}"#)
+                .await
+                .is_ok_and(|count| count > 0)
             {
                 return Ok(program);
             }

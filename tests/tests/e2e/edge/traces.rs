@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use flate2::read::GzDecoder;
 use hookgate_backends::aws::Aws;
 use hookgate_backends::redis::Redis;
+use hookgate_tests::cli;
 use hookgate_tests::http_server::MockServer;
 use hookgate_tests::worker::Worker;
 use tokio::net::TcpListener;
@@ -66,9 +67,7 @@ async fn finish(gateway: Gateway, collector: &MockServer) -> Vec<Value> {
     python
         .args(["-c", include_str!("decode_spans.py")])
         .arg(file.path());
-    let output = python.output().await.unwrap();
-    assert!(output.status.success(), "{output:?}");
-    serde_json::from_slice(&output.stdout).unwrap()
+    serde_json::from_str(&cli::expect(&mut python, 0).await.stdout).unwrap()
 }
 
 /// Asserts that the spans have these names, and are one `delivery` and its children.

@@ -1,6 +1,7 @@
 //! Tests variables that end in a newline, as ECS sets them for a secret stored with `--secret-string file://…`.
 
 use hookgate_tests::assert::assert_contains;
+use hookgate_tests::cli;
 use hookgate_tests::gateway::Gateway;
 use hookgate_tests::worker;
 
@@ -53,9 +54,7 @@ async fn the_worker_ignores_the_newline_of_a_variable_except_in_an_access_key() 
         .env("ACCESS", format!("{OLD}\n"))
         .env("TOKEN", format!("{OLD}\n"))
         .env("SIGNING", "whsec_MDEyMzQ1Njc4OWFiY2RlZg==\n");
-    let output = command.output().await.unwrap();
-    let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-    assert_eq!(output.status.code(), Some(0), "{said}");
+    let said = cli::expect(&mut command, 0).await.text();
     assert_eq!(said.matches("looks wrong").count(), 1, "{said}");
     assert_contains(&said, "env:ACCESS looks wrong");
 }

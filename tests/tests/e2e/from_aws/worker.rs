@@ -2,6 +2,7 @@
 
 use hookgate_backends::proxy::{Fault, Plan};
 use hookgate_tests::assert::assert_contains;
+use hookgate_tests::cli;
 use hookgate_tests::worker::{self, Worker};
 use serde_json::json;
 use tokio::process::Command;
@@ -37,9 +38,7 @@ fn command(account: &Account, words: &str) -> Command {
 
 /// Runs a command that must exit with `code` and print no secret. Returns its output.
 async fn output(account: &Account, words: &str, code: i32) -> String {
-    let output = command(account, words).output().await.unwrap();
-    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-    assert_eq!(output.status.code(), Some(code), "{words}: {text}");
+    let text = cli::expect(&mut command(account, words), code).await.text();
     assert!(!text.contains("hush"), "{text}");
     text
 }

@@ -61,13 +61,10 @@ impl std::ops::Deref for AppSite {
 
 impl AppSite {
     pub async fn new(settings: &[&str]) -> Self {
-        let response = Arc::new(AtomicU16::new(200));
-        let shared = Arc::clone(&response);
-        let application =
-            MockServer::start(move |_| Some((shared.load(Ordering::SeqCst), String::new())));
+        let (application, response) = MockServer::switchable(200).await;
         let site = Self {
             site: Site::for_gateway(world::directory(), &ENVIRONMENT),
-            application: application.await.unwrap(),
+            application,
             response,
         };
         world::configure(site.path(), "").unwrap();

@@ -362,9 +362,8 @@ async fn an_odd_variable_is_named_by_check_the_start_and_the_refusal() {
     let mut refusals = Refusals::of(&site);
     for (name, _, odd) in &rows {
         let says = format!("env:{name} looks wrong: {odd}");
-        gateway
-            .assert_status(&github(name, KEY, "d", BODY), 401)
-            .await;
+        let webhook = github(name, KEY, "d", BODY);
+        gateway.assert_status(&webhook, 401).await;
         let (line, log) = (refusals.next().await, site.log());
         let at_start = log
             .lines()
@@ -538,9 +537,8 @@ async fn a_missing_header_is_named_beside_those_that_came() {
             "x-sig",
         ),
     ] {
-        gateway
-            .assert_status(&post(source, &[(header, "hush")], BODY), 401)
-            .await;
+        let webhook = post(source, &[(header, "hush")], BODY);
+        gateway.assert_status(&webhook, 401).await;
         let line = refusals.next().await;
         assert_contains(&line, reason);
         assert_contains(&line, &format!("has_headers=\"{has}\""));

@@ -90,9 +90,8 @@ async fn pings_are_answered_as_their_providers_demand_and_queued_never() {
 async fn intercom_tries_by_head_and_then_pings_without_an_id() {
     let site = site_of(&[("intercom", "")]);
     let gateway = site.serve().await;
-    gateway
-        .assert_status(&unsigned("HEAD", "intercom", ""), 200)
-        .await;
+    let webhook = unsigned("HEAD", "intercom", "");
+    gateway.assert_status(&webhook, 200).await;
     for body in [
         r#"{"id":null,"topic":"ping"}"#,
         r#"{"id":"notif_1","topic":"user.created"}"#,
@@ -328,9 +327,8 @@ async fn viva_gets_its_key_for_the_token_which_no_message_repeats() {
     let url = format!("viva?secret={KEY}");
     let answer = gateway.send(&unsigned("GET", &url, "")).await;
     assert_eq!(shown(&answer), r#"200 {"Key":"k1"}"#);
-    gateway
-        .assert_status(&unsigned("GET", "viva", ""), 401)
-        .await;
+    let webhook = unsigned("GET", "viva", "");
+    gateway.assert_status(&webhook, 401).await;
     for retry in 0..2 {
         let body =
             format!(r#"{{"Url":"https://a.test/{url}","MessageId":"m1","RetryCount":{retry}}}"#);

@@ -6,15 +6,6 @@ use hookgate_tests::sign::hmac_sha256_hex;
 
 use super::{JSON, KEY, body, messages, post, post_hex, site};
 
-/// Starts a gateway with an `hmac` source that reads event ids from the JSON pointer `/id`.
-async fn hmac(lines: &str) -> (hookgate_tests::site::Site, Gateway) {
-    let lines = format!("options.header = \"X-Sig\"\noptions.id = \"json:/id\"\n{lines}");
-    let site = site().source("s", "hmac", &[("secret", KEY.as_bytes())], &lines);
-
-    let gateway = site.serve().await;
-    (site, gateway)
-}
-
 /// Returns bodies that other systems reject. Each has a name, its bytes, and the id that can be read from it.
 fn refused_elsewhere() -> Vec<(&'static str, Vec<u8>, Option<&'static str>)> {
     let deep = format!(
@@ -88,7 +79,7 @@ fn refused_elsewhere() -> Vec<(&'static str, Vec<u8>, Option<&'static str>)> {
 /// From fazer-ai/agents#218, getsentry/sentry#109559 and mattermost/mattermost#28280.
 #[tokio::test]
 async fn bytes_that_queues_and_strict_readers_refuse_are_kept_and_their_ids_are_read() {
-    let (_site, gateway) = hmac("options.type = \"json:/type\"").await;
+    let (_site, gateway) = super::hmac_gateway("options.type = \"json:/type\"").await;
     let mut wrong = Vec::new();
     for (n, (what, bytes, id)) in refused_elsewhere().into_iter().enumerate() {
         let answer = gateway.send(&post_hex("s", "X-Sig", KEY, &bytes)).await;
@@ -144,7 +135,7 @@ async fn with_id(gateway: &Gateway, id: &str) -> Answer {
 /// From bigint ids (Telegram's update_id, Viber's message_token) and tc39/proposal-well-formed-stringify#5.
 #[tokio::test]
 async fn ids_that_differ_are_different_events_and_an_unreadable_one_is_none() {
-    let (_site, gateway) = hmac("").await;
+    let (_site, gateway) = super::hmac_gateway("").await;
     let long = "x".repeat(599);
     let long = ["x", "y"].map(|last| format!("\"{long}{last}\""));
     let different = [

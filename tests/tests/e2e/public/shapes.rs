@@ -120,18 +120,10 @@ async fn http2(to: SocketAddr, body: String) -> u16 {
     status
 }
 
-async fn hmac() -> (Site, Gateway) {
-    let lines = "options.header = \"X-Sig\"\noptions.id = \"json:/id\"";
-    let site = site().source("s", "hmac", &[("secret", KEY.as_bytes())], lines);
-
-    let gateway = site.serve().await;
-    (site, gateway)
-}
-
 /// From MicrosoftDocs/azure-docs#51296 (chunked), nginx/nginx#1115 (trailers), http-party/node-http-proxy#373.
 #[tokio::test]
 async fn unusual_shapes_of_http_bring_their_bodies_as_they_are() {
-    let (_site, gateway) = hmac().await;
+    let (_site, gateway) = super::hmac_gateway("").await;
     let absolute = "POST http://hooks.example.test/in/acme/s HTTP/1.1";
     let upgrade = [
         HOST,
@@ -186,7 +178,7 @@ async fn unusual_shapes_of_http_bring_their_bodies_as_they_are() {
 /// From reports about PHP and .NET senders, whose clients send the body only after receiving `100 Continue`.
 #[tokio::test]
 async fn a_sender_that_waits_for_100_continue_is_told_to_go_on() {
-    let (_site, gateway) = hmac().await;
+    let (_site, gateway) = super::hmac_gateway("").await;
     let body = event("expect");
     let length = format!("Content-Length: {}", body.len());
     let head = head(POST, &body, &[HOST, "Expect: 100-continue", &length]);

@@ -25,8 +25,7 @@ async fn used() -> (TempDir, Gateway) {
     let mut connection = Connection::to(gateway.ingress);
     for number in 0..20 {
         let order = world::order("acme/orders", SECRET, &format!("o-{number}"), "c-1", "note");
-        let answer = connection.send(&order).await;
-        assert_eq!(answer.status, 202, "{answer:?}");
+        connection.assert_status(&order, 202).await;
     }
     (directory, gateway)
 }

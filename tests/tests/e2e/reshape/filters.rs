@@ -148,7 +148,7 @@ async fn a_replay_renders_the_original_and_is_filtered_unless_it_names_a_destina
 /// The filters of a large event run late, in its attempts.
 #[tokio::test]
 async fn large_events_arrive_once_and_only_an_operator_moves_them_after_filters_change() {
-    let (server, status) = switchable(200).await;
+    let (server, status) = MockServer::switchable(200).await;
     let old = served_by(&server, &routed("old", "", "when = 'body.n == 1'"));
     let new = routed("new", "", "when = 'body.n == 2'");
     let site = AppSite::new(&[

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use hookgate_backends::aws::Aws;
 use hookgate_backends::postgres::Postgres;
+use hookgate_tests::cli;
 use hookgate_tests::worker::Worker;
 
 use super::*;
@@ -34,7 +35,7 @@ async fn next_attempt(server: &MockServer) {
 
 #[tokio::test]
 async fn the_guide_triggers_and_resolves_one_pagerduty_alert_across_a_restart() {
-    let (server, response) = switchable(503).await;
+    let (server, response) = MockServer::switchable(503).await;
     let pager = redirected(
         blocks(GUIDE, "toml")[0],
         "https://events.pagerduty.com/v2/enqueue",
@@ -74,7 +75,7 @@ async fn has_failed(worker: &Worker) -> bool {
 
 /// Runs an outage that two workers see. `account` is their account in the AWS emulator.
 async fn two_workers_notify_once(parking: &str, account: &str) {
-    let (server, response) = switchable(503).await;
+    let (server, response) = MockServer::switchable(503).await;
     let app = served_by(&server, &routed("app", IMPATIENT, ""));
     let ops = routed("ops", "", SUBSCRIBE);
     let site = AppSite::new(&[
@@ -91,8 +92,7 @@ async fn two_workers_notify_once(parking: &str, account: &str) {
         command.env("AWS_ACCESS_KEY_ID", account);
         command
     };
-    let migrated = command("migrate").output().await.unwrap();
-    assert!(migrated.status.success(), "{migrated:?}");
+    cli::expect(&mut command("migrate"), 0).await;
     let gateway = Gateway::launch(command("serve --role gateway"), site.path()).await;
     let start = || Box::pin(Worker::spawn(command("serve --role worker"), site.path()));
     let workers = [start().await.unwrap(), start().await.unwrap()];

@@ -72,6 +72,10 @@ impl Client {
         body
     }
 
+    async fn get(self, path: &str) -> Value {
+        self.expect(&format!("GET {path}"), json!({}), 200).await
+    }
+
     async fn create(self, path: &str, body: Value) -> Value {
         self.expect(&format!("PUT tenants/{path}"), body, 201).await
     }
@@ -127,9 +131,7 @@ async fn a_tenant_is_onboarded_changed_and_kept_across_a_crash() {
     let client = Client::of(&gateway);
     assert_eq!(status(&gateway, "acme/orders", SECRET, "a0").await, 404);
     client.onboard("acme", &first).await;
-    let source = client
-        .expect("GET tenants/acme/sources/orders", json!({}), 200)
-        .await;
+    let source = client.get("tenants/acme/sources/orders").await;
     assert_eq!(
         source["url"],
         format!("http://{}/in/acme/orders", gateway.ingress)
@@ -281,13 +283,13 @@ async fn the_catalogue_has_enough_to_create_a_source_and_limits_apply() {
     let gateway = site.serve().await;
     let client = Client::of(&gateway);
     assert!(
-        client.expect("GET providers", json!({}), 200).await["items"]
+        client.get("providers").await["items"]
             .as_array()
             .unwrap()
             .len()
             > 200
     );
-    let provider = client.expect("GET providers/linear", json!({}), 200).await;
+    let provider = client.get("providers/linear").await;
     let name = provider["secrets"][0]["name"].as_str().unwrap();
     client.create("acme", json!({})).await;
     let source = client

@@ -37,13 +37,9 @@ impl SingleSite {
     pub(super) async fn finds(&self, filter: &str, ids: &[&str]) {
         let arguments = format!("history search {filter}");
         let is_open = async || {
-            gateway::command(self.path())
-                .args(arguments.split_whitespace())
-                .output()
-                .await
-                .unwrap()
-                .status
-                .success()
+            let mut command = gateway::command(self.path());
+            command.args(arguments.split_whitespace());
+            cli::run(&mut command).await.code == Some(0)
         };
         until(&format!("`{filter}` finds {ids:?}"), async || {
             is_open().await && self.found(filter).await == ids
@@ -96,9 +92,8 @@ async fn a_timeline_follows_an_event_through_parking_and_survives_a_kill() {
         site.finds("--state parked", &["a1", "b1"]).await;
         site.finds("--state waiting --destination acme/app", &["a2"])
             .await;
-        gateway
-            .assert_status(&world::order("acme/orders", SECRET, "a1", "a", ""), 200)
-            .await;
+        let webhook = world::order("acme/orders", SECRET, "a1", "a", "");
+        gateway.assert_status(&webhook, 200).await;
         assert_eq!(site.found("--field /customer=a").await, ["a1", "a2"]);
         assert_eq!(
             site.found("--key acme.orders.b --since 1h --tenant ACME")
@@ -196,16 +191,12 @@ async fn bodies_are_exact_and_escaped_and_secrets_are_left_out() {
         );
         gateway.assert_status(&request, 202).await;
     }
-    gateway
-        .assert_status(
-            &Signed::post(
-                &format!("acme/token?t={TOKEN}"),
-                &[("X-Id", "token")],
-                TOKEN,
-            ),
-            202,
-        )
-        .await;
+    let webhook = Signed::post(
+        &format!("acme/token?t={TOKEN}"),
+        &[("X-Id", "token")],
+        TOKEN,
+    );
+    gateway.assert_status(&webhook, 202).await;
     site.finds("--state delivered", &["binary", "text", "private", "token"])
         .await;
     assert!(
@@ -245,16 +236,11 @@ async fn rejections_outlast_a_restart_and_a_flood_is_sampled() {
     let site = SingleSite::new(&(world::orders("acme", "orders", "SECRET") + SQLITE));
     let gateway = site.serve().await;
     for n in 0..100 {
-        gateway
-            .assert_status(
-                &world::order("acme/orders", "not the secret", &n.to_string(), "a", ""),
-                401,
-            )
-            .await;
+        let webhook = world::order("acme/orders", "not the secret", &n.to_string(), "a", "");
+        gateway.assert_status(&webhook, 401).await;
     }
-    gateway
-        .assert_status(&world::order("acme/unknown", SECRET, "a", "a", ""), 404)
-        .await;
+    let webhook = world::order("acme/unknown", SECRET, "a", "a", "");
+    gateway.assert_status(&webhook, 404).await;
     gateway
         .assert_metric("hookgate_history_unsampled_total", 80)
         .await;

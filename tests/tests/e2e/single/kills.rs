@@ -73,7 +73,7 @@ async fn crash_repeatedly(seed: u64) {
 
 #[tokio::test]
 async fn no_crash_of_the_single_process_loses_or_reorders_an_event() {
-    let seeds = std::env::var("CHAOS_SINGLE_SEEDS").map_or(1, |seeds| seeds.parse().unwrap());
+    let seeds = world::env_number("CHAOS_SINGLE_SEEDS", 1);
     for seed in 0..seeds {
         crash_repeatedly(seed).await;
     }

@@ -78,8 +78,7 @@ fn assert_kept(before: &BTreeMap<PathBuf, Vec<u8>>, directory: &Path) {
 
 /// Runs a command, and kills it after some steps. Returns false if it finishes first.
 async fn is_killed(site: &SingleSite, arguments: &str, steps: usize) -> bool {
-    let mut command = gateway::command(site.path());
-    command.args(arguments.split(' ')).envs(ENVIRONMENT);
+    let mut command = site.command(arguments);
     command.env(
         "FAILPOINTS",
         format!("inside-replacement={steps}*off->return"),

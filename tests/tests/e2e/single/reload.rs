@@ -22,10 +22,7 @@ async fn two_hundred_reloads_under_load_lose_repeat_and_reorder_nothing() {
     for n in 1..=200 {
         let calls = application.mock.calls();
         assert!(site.reload(&gateway, &version(n)).await, "{}", site.log());
-        until("the load continues", async || {
-            application.mock.calls() > calls
-        })
-        .await;
+        application.mock.until_calls(calls + 1).await;
     }
     let sent = load.finish().await;
     emptied(&gateway).await;

@@ -84,12 +84,7 @@ async fn each_role_runs_its_half_without_the_secrets_of_the_other() {
     }
 
     gateway.stop().await;
-    let readyz = async || {
-        hookgate::http::client::get(worker.admin, "/readyz")
-            .await
-            .unwrap()
-            .0
-    };
+    let readyz = async || hookgate_tests::admin::get(worker.admin, "/readyz").await.0;
     until("the worker misses its queue", async || {
         readyz().await == 503
     })
@@ -147,15 +142,12 @@ async fn a_chosen_tenant_has_a_separate_sqs_queue_and_a_gateway_reads_the_backlo
         application.tenant("beta", "")
     ));
     let command = |arguments: &str| {
-        let mut command = gateway::command(site.path());
+        let mut command = site.command(arguments);
         let credentials = [
             ("AWS_ACCESS_KEY_ID", "test"),
             ("AWS_SECRET_ACCESS_KEY", "test"),
         ];
-        command
-            .args(arguments.split(' '))
-            .envs(ENVIRONMENT)
-            .envs(credentials);
+        command.envs(credentials);
         command
     };
     for arguments in [
@@ -163,8 +155,7 @@ async fn a_chosen_tenant_has_a_separate_sqs_queue_and_a_gateway_reads_the_backlo
         "migrate",
         "destinations pause beta/app",
     ] {
-        let output = command(arguments).output().await.unwrap();
-        assert!(output.status.success(), "{output:?}");
+        cli::expect(&mut command(arguments), 0).await;
     }
     let gateway = Gateway::launch(command("serve --role gateway"), site.path()).await;
     for (tenant, id) in [("acme", "a1"), ("beta", "b1"), ("beta", "b2")] {
@@ -175,10 +166,7 @@ async fn a_chosen_tenant_has_a_separate_sqs_queue_and_a_gateway_reads_the_backlo
         "hookgate_queue_depth{state=\"visible\"}",
     ];
     for (name, depth) in depths.into_iter().zip([2, 1]) {
-        until(name, async || {
-            gateway.metric(name).await.ok() == Some(depth)
-        })
-        .await;
+        gateway.until_metric(name, depth).await;
     }
 
     let _worker = Worker::spawn(command("serve --role worker"), site.path())

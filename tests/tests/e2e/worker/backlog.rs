@@ -160,8 +160,7 @@ async fn kill_everywhere(parking: Parking, seed: u64) {
 
 #[allow(clippy::print_stdout, reason = "the seed of a run that fails")]
 async fn kill_with_each_seed(parking: Parking) {
-    let seeds =
-        std::env::var("CHAOS_BACKLOG_SEEDS").map_or(1, |seeds| seeds.parse().expect("a number"));
+    let seeds = world::env_number("CHAOS_BACKLOG_SEEDS", 1);
     for seed in 1..=seeds {
         println!("{parking:?}: seed {seed} of {seeds}");
         Box::pin(kill_everywhere(parking, seed)).await;
@@ -194,7 +193,7 @@ async fn the_backlog_of_a_shared_store_begins_with_migrate_and_is_emptied_for_a_
             .contains("the backlog is off")
     );
     let worker = all.site.worker("").await;
-    all.site.destination.refuse(&format!("{SOURCE}p0"), 422);
+    all.site.refuse("p0", 422);
     all.site.consumed.accept(&["p0"]).await;
     all.site.dequeued().await;
     all.send_round().await;
@@ -285,7 +284,7 @@ async fn a_worker_closes_its_circuit_when_another_has_drained_the_backlog() {
 async fn a_key_is_parked_replayed_and_dropped_for_one_destination_alone() {
     let all = FanOut::new(WorkerSite::new("").await).await;
     let (site, healthy) = (&all.site, &all.healthy);
-    site.destination.refuse(&format!("{SOURCE}a0"), 422);
+    site.refuse("a0", 422);
     healthy.refuse(&format!("{SOURCE}a1"), 422);
     site.consumed.accept(&["a0", "a1", "a2"]).await;
     let _worker = site.worker("").await;

@@ -125,7 +125,7 @@ async fn a_url_alone_brings_the_events_of_either_queue_and_commands_find_that_wo
             site.consumed.directory.path(),
             site.url.replace("127.0.0.1", "localhost"),
         );
-        site.destination.refuse(&format!("{SOURCE}a1"), 400);
+        site.refuse("a1", 400);
         site.consumed.accept(&["a0", "a1", "a2"]).await;
         let worker = Worker::start_with(here, &["--to", &url], &ENVIRONMENT)
             .await

@@ -6,7 +6,7 @@ use super::*;
 async fn a_410_pauses_its_destination_across_restarts_until_it_is_resumed() {
     for consumed in [Consumed::start("").await, Consumed::at_stand_in("").await] {
         let site = WorkerSite::beside(consumed, Parking::File).await;
-        site.destination.refuse(&format!("{SOURCE}a0"), 410);
+        site.refuse("a0", 410);
         site.consumed.accept(&["a0", "a1"]).await;
         let worker = site.worker("").await;
         site.logs("a destination is paused").await;

@@ -19,15 +19,15 @@ impl WorkerSite {
 }
 
 /// A directory for a worker configuration with one destination, which `destinations test` calls.
-struct Trial(tempfile::TempDir);
+struct Trial {
+    site: Site,
+}
 
 impl Trial {
     fn new() -> Self {
-        Self(world::directory())
-    }
-
-    fn write(&self, file: &str, text: &str) {
-        std::fs::write(self.0.path().join(file), text).expect("a file");
+        Self {
+            site: Site::for_worker(world::directory(), &[]),
+        }
     }
 
     /// Runs a command with this destination, and returns all that it printed, starting with its exit code.
@@ -38,14 +38,12 @@ impl Trial {
         environment: &[(&str, &str)],
     ) -> String {
         let queue = "[queue]\nurl = 'http://127.0.0.1:1/0/events.fifo'";
-        self.write(
+        self.site.write(
             "worker.toml",
             &format!("{queue}\n[[routes]]\nto = ['app']\n[destinations.app]\n{destination}\n"),
         );
-        let mut command = worker::command(self.0.path());
-        command
-            .args(arguments.split(' '))
-            .envs(environment.iter().copied());
+        let mut command = self.site.command(arguments);
+        command.envs(environment.iter().copied());
         let output = cli::run(&mut command).await;
         format!("exit {}\n{}", output.code.unwrap(), output.text())
     }
@@ -65,7 +63,9 @@ impl Trial {
 #[tokio::test]
 async fn the_test_command_sends_a_signed_sample_and_explains_each_failure() {
     let (trial, application) = (Trial::new(), MockServer::with_status(204).await.unwrap());
-    trial.write("app.key", "whsec_MDEyMzQ1Njc4OWFiY2RlZg==\r\n");
+    trial
+        .site
+        .write("app.key", "whsec_MDEyMzQ1Njc4OWFiY2RlZg==\r\n");
     let url = format!("http://{}/hooks?code=hidden", application.address);
     let printed = trial
         .expect(&url, "secrets = ['file:app.key']", 0, "ok: 204 No Content")
@@ -157,7 +157,7 @@ async fn the_age_of_a_failing_event_survives_a_crash_in_each_store() {
         let site = WorkerSite::parking(parking, "").await;
         site.edit("attempts = 3", "max_age = '2m'");
         site.edit("allow_private", "breaker_failures = 1000\nallow_private");
-        site.destination.refuse(&format!("{SOURCE}a0"), 503);
+        site.refuse("a0", 503);
         site.consumed.accept(&["a0"]).await;
         let worker = site.worker("").await;
         let failures = || site.log().matches("an attempt failed").count();
@@ -192,7 +192,7 @@ async fn without_a_backlog_a_receive_limit_that_is_too_low_for_max_age_is_report
 async fn without_a_backlog_a_paused_event_is_parked_before_the_queue_deletes_it() {
     let queue = "[queue.embedded]\nretention = '1m'\n";
     let site = WorkerSite::parking(Parking::TableWithoutBacklog, queue).await;
-    site.destination.refuse(&format!("{SOURCE}a0"), 410);
+    site.refuse("a0", 410);
     let _worker = site.worker("").await;
     site.expect("check", 0, "the queue deletes messages after 1m")
         .await;

@@ -95,10 +95,7 @@ async fn a_worker_that_stalled_does_not_go_on_with_what_another_has_done_meanwhi
     site.edit("allow_private", "max_per_second = 1\nallow_private");
     site.consumed.accept(&["a0", "a1", "a2", "a3"]).await;
     let stalled = site.worker("").await;
-    until("the first effect", || async {
-        site.destination.calls() > 0
-    })
-    .await;
+    site.destination.until_calls(1).await;
     stalled.signal(Signal::STOP).unwrap();
     site.edit(&stalled.admin.to_string(), "127.0.0.1:0");
     site.edit("[retry]", "[parking]\npath = 'second'\n[retry]");

@@ -88,7 +88,7 @@ async fn list_and_show_tell_the_same_whether_the_worker_runs_or_not() {
 async fn replay_waits_for_its_keys_and_names_those_that_fail_again() {
     let (site, _worker) = three_keys().await;
     site.destination.heal();
-    site.destination.refuse(&format!("{SOURCE}b1"), 404);
+    site.refuse("b1", 404);
     let steps = [
         ("replay", 1, "no key is selected"),
         ("replay --key acme.orders.c", 0, "1 of 1 key unparked"),
@@ -124,7 +124,7 @@ async fn replay_follows_more_keys_than_a_page_holds() {
         230
     );
     site.destination.heal();
-    site.destination.refuse(&format!("{SOURCE}k99"), 422);
+    site.refuse("k99", 422);
     let steps = [
         ("parked list", 0, "\n100 keys; the next page"),
         ("parked list --limit 150", 0, "\n150 keys; the next page"),

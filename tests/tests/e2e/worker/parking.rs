@@ -44,7 +44,7 @@ async fn a_full_file_acknowledges_nothing_says_why_and_goes_on_once_there_is_roo
     use rustix::process::{Resource, Rlimit, getrlimit, prlimit};
 
     let site = WorkerSite::new("").await;
-    site.destination.refuse(&format!("{SOURCE}a0"), 422);
+    site.refuse("a0", 422);
     let mut command = tokio::process::Command::new("sh");
     command
         .args(["-c", "trap '' XFSZ; exec \"$0\" run"])

@@ -190,8 +190,7 @@ async fn stories(parking: Parking) {
     ]
     .concat();
     assert!(ALL.iter().all(|place| used.contains(place)));
-    let seeds =
-        std::env::var("CHAOS_WORKER_SEEDS").map_or(1, |seeds| seeds.parse().expect("a number"));
+    let seeds = world::env_number("CHAOS_WORKER_SEEDS", 1);
     for seed in 1..=seeds {
         println!("{parking:?}: seed {seed} of {seeds}");
         Box::pin(story(parking, seed)).await;
@@ -222,7 +221,7 @@ async fn a_destination_that_is_done_is_not_called_again_after_a_kill_or_by_a_rep
         site.destination.fall_silent_after(Some(0));
         site.killed_at(at::AFTER_PROGRESS, 0).await;
         site.destination.fall_silent_after(None);
-        site.destination.refuse(&format!("{SOURCE}a0"), 422);
+        site.refuse("a0", 422);
         let _worker = site.worker("").await;
         site.emptied().await;
         let unanswered = site.destination.calls();

@@ -182,7 +182,7 @@ async fn a_machine_that_was_down_during_a_deletion_removes_its_own_data() {
 
     client.expect("DELETE tenants/acme", json!({}), 202).await;
     until("the job ends", async || {
-        client.expect("GET tenants/acme", json!({}), 200).await["state"] == "deleted"
+        client.get("tenants/acme").await["state"] == "deleted"
     })
     .await;
     site.expect("parked list", 0, "acme.orders.p").await;

@@ -38,16 +38,12 @@ async fn replace_with_empty(Sql { name, .. }: &Sql) -> Sql {
     Postgres::shared().connect(name).await.unwrap()
 }
 
-async fn reports(gateway: &Gateway, text: &str) {
-    until(text, async || gateway.page("/readyz").await.contains(text)).await;
-}
-
 async fn recovers(gateway: &Gateway) {
     until("unknown sources get 404", async || {
         status(gateway, "nobody/orders", SECRET, "a").await == 404
     })
     .await;
-    reports(gateway, "\"ready\":true").await;
+    gateway.until_page("/readyz", "\"ready\":true").await;
 }
 
 async fn console_overview(gateway: &Gateway) -> String {
@@ -77,7 +73,9 @@ async fn a_database_with_all_stores_is_restored_while_processes_run() {
     follow_runbook(&site, &database, "pg_dump").await;
 
     let database = replace_with_empty(&database).await;
-    reports(&gateway, "the control store is missing").await;
+    gateway
+        .until_page("/readyz", "the control store is missing")
+        .await;
     send(&gateway, "acme", "a2").await;
     site.logs("the history cannot be written").await;
     site.expect("migrate", 1, "nothing was migrated").await;
@@ -152,14 +150,17 @@ async fn a_fleet_keeps_its_tenants_until_the_store_is_restored_or_given_up() {
 
     // This process has no record of the store, so it creates the tables.
     let new = new_site.serve().await;
-    reports(&gateway, "the control store is empty").await;
+    gateway
+        .until_page("/readyz", "the control store is empty")
+        .await;
     follow_runbook(&site, &database, "--clean").await;
     recovers(&gateway).await;
     recovers(&new).await;
     send(&new, "acme", "b1").await;
 
     let database = replace_with_empty(&database).await;
-    reports(&new, "the control store is missing").await;
+    new.until_page("/readyz", "the control store is missing")
+        .await;
     follow_runbook(&site, &database, "accept-loss").await;
     recovers(&gateway).await;
     recovers(&new).await;

@@ -191,10 +191,7 @@ impl Platform {
                 &[r#"{"id":"p2","customer":"p","note":""}"#],
             )
             .await;
-        let foreign = admin
-            .0
-            .expect("GET tenants/acme-2/parked", json!({}), 200)
-            .await;
+        let foreign = admin.0.get("tenants/acme-2/parked").await;
         for key in column(&foreign, "/key")
             .into_iter()
             .chain(["acme.orders.a"])
@@ -233,13 +230,7 @@ impl Platform {
             .await;
         self.own.receives(&["acme a1", "acme p2", "acme h1"]).await;
         admin.lists("parked", "/key", &["acme.orders.a"]).await;
-        assert_eq!(
-            admin
-                .0
-                .expect("GET tenants/acme-2/parked", json!({}), 200)
-                .await,
-            foreign
-        );
+        assert_eq!(admin.0.get("tenants/acme-2/parked").await, foreign);
         self.site.expect("parked audit", 0, "portal (token ").await;
     }
 
@@ -288,10 +279,8 @@ impl Platform {
             .as_ref()
             .map_or(self.gateway.admin, |worker| worker.admin);
         until("the worker has read the pause", async || {
-            let (_, list) = hookgate::http::client::get(admin, "/destinations")
-                .await
-                .unwrap();
-            String::from_utf8_lossy(&list).contains("acme/app  paused")
+            let (_, list) = hookgate_tests::admin::get(admin, "/destinations").await;
+            list.contains("acme/app  paused")
         })
         .await;
         send(&self.gateway, "acme", "w1").await;

@@ -49,11 +49,7 @@ async fn a_plugin_is_uploaded_once_served_everywhere_and_rolled_back() {
         .send(ADMIN, "PUT plugins/hmax", component(), 201)
         .await;
     until("both gateways have compiled it", async || {
-        second
-            .expect("GET providers", json!({}), 200)
-            .await
-            .to_string()
-            .contains("hmax")
+        second.get("providers").await.to_string().contains("hmax")
     })
     .await;
     second.send(ADMIN, "PUT plugins/shop", good, 201).await;

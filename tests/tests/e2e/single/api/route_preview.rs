@@ -51,12 +51,7 @@ async fn a_tenant_previews_only_its_own_events_routes_and_destinations() {
     application.receives(&["acme a1", "acme a1"]).await;
     until("the history has the event", async || {
         let mut show = gateway::command(site.path());
-        show.args(["history", "show", "a1"])
-            .output()
-            .await
-            .unwrap()
-            .status
-            .success()
+        cli::run(show.args(["history", "show", "a1"])).await.code == Some(0)
     })
     .await;
     let mut changed = destination(&application);

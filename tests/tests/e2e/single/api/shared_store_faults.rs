@@ -99,13 +99,9 @@ impl Installation {
     }
 
     async fn delivers(&self, gateway: &Gateway) {
-        gateway
-            .assert_status(&self.remote.order("a1", "a"), 202)
-            .await;
-        until("the event arrives", async || {
-            self.application.mock.calls() > 0
-        })
-        .await;
+        let webhook = self.remote.order("a1", "a");
+        gateway.assert_status(&webhook, 202).await;
+        self.application.mock.until_calls(1).await;
     }
 
     async fn postgres(&self, program: &str, arguments: &[&str]) {

@@ -63,7 +63,7 @@ async fn deleting_a_tenant_removes_its_parked_events_backlog_and_history_and_not
     );
     assert_eq!(status(&gateway, "acme/orders", SECRET, "w2").await, 404);
     until("the job ends", async || {
-        client.expect("GET tenants/acme", json!({}), 200).await["state"] == "deleted"
+        client.get("tenants/acme").await["state"] == "deleted"
     })
     .await;
     until("only the other tenant has a parked key", async || {

@@ -152,15 +152,11 @@ fn damage(directory: &Path, store: &str, fault: Fault) {
 /// Defines the tenant, whether or not it exists, and lets its events continue to the application.
 async fn resume(gateway: &Gateway, application: &Application) {
     let client = Client::of(gateway);
-    if client.expect("GET tenants", json!({}), 200).await["items"] == json!([]) {
+    if client.get("tenants").await["items"] == json!([]) {
         client.create("acme", json!({ "state": "paused" })).await;
         client.create("acme/sources/orders", orders()).await;
     }
-    if client
-        .expect("GET tenants/acme/routes", json!({}), 200)
-        .await["items"]
-        == json!([])
-    {
+    if client.get("tenants/acme/routes").await["items"] == json!([]) {
         client
             .create("acme/destinations/app", destination(application))
             .await;

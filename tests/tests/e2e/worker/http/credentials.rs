@@ -118,7 +118,7 @@ async fn concurrent_attempts_share_one_token_and_one_renewal_after_a_401() {
 #[tokio::test]
 async fn a_faulty_token_endpoint_is_named_without_quoting_it() {
     let (trial, application) = (Trial::new(), MockServer::with_status(401).await.unwrap());
-    trial.write("password", PASSWORD);
+    trial.site.write("password", PASSWORD);
     let url = format!("http://{}/", application.address);
     for (response, expected) in [
         (

@@ -101,10 +101,6 @@ impl Relayed {
     }
 }
 
-async fn shows(relay: &Worker, metric: &str) {
-    relay.until_page("/metrics", metric).await;
-}
-
 #[tokio::test]
 async fn a_committed_event_is_published_under_its_effect_and_one_that_rolled_back_is_not() {
     let shop = Relayed::at(Postgres::shared()).await;
@@ -208,8 +204,12 @@ async fn a_row_that_fails_holds_back_its_key_alone_until_it_is_sent_again() {
         "2|mail|a|1|422 Unprocessable Entity\n4|mail|b|3|500 Internal Server Error",
     )
     .await;
-    shows(&relay, "outbox_parked{destination=\"mail\"} 2\n").await;
-    shows(&relay, "outbox_rows{destination=\"misspelt\"} 1\n").await;
+    relay
+        .until_page("/metrics", "outbox_parked{destination=\"mail\"} 2\n")
+        .await;
+    relay
+        .until_page("/metrics", "outbox_rows{destination=\"misspelt\"} 1\n")
+        .await;
     shop.logs("a destination that this relay does not have")
         .await;
     shop.answers(LEFT, "6").await;
@@ -218,7 +218,9 @@ async fn a_row_that_fails_holds_back_its_key_alone_until_it_is_sent_again() {
     shop.destination.heal();
     shop.destination.refuse("/hookgate/outbox b2", 410);
     shop.sql.ask(documented("UPDATE hookgate.outbox")).await;
-    shows(&relay, "destination_paused{destination=\"mail\"} 1\n").await;
+    relay
+        .until_page("/metrics", "destination_paused{destination=\"mail\"} 1\n")
+        .await;
     shop.destination.heal();
     said(
         shop.path(),
@@ -226,7 +228,9 @@ async fn a_row_that_fails_holds_back_its_key_alone_until_it_is_sent_again() {
         0,
     )
     .await;
-    shows(&relay, "outbox_rows{destination=\"mail\"} 0\n").await;
+    relay
+        .until_page("/metrics", "outbox_rows{destination=\"mail\"} 0\n")
+        .await;
     for key in ["a", "b", "c"] {
         assert_eq!(shop.mailed(key), numbered(key, 3));
     }
@@ -245,7 +249,9 @@ async fn an_http_outage_uses_no_attempts_and_parks_a_row_only_at_max_age() {
         "0|still failing after 2s (`retry.max_age`): 404 Not Found",
     )
     .await;
-    shows(&relay, "events_expired_total{destination=\"mail\"} 1\n").await;
+    relay
+        .until_page("/metrics", "events_expired_total{destination=\"mail\"} 1\n")
+        .await;
     assert!(shop.mailed("a").is_empty(), "the later row waits");
 }
 
