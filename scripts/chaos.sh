@@ -22,7 +22,7 @@ run CHAOS_SEEDS="${CHAOS_SEEDS:-1000}" CHAOS_FROM="${CHAOS_FROM:-20}" $e2e crash
 # Some tests wait five minutes for the SQS deduplication window, so run the remote chaos tests at the same time.
 run CHAOS_REMOTE_SEEDS="${CHAOS_REMOTE_SEEDS:-60}" CHAOS_REMOTE_FROM="${CHAOS_REMOTE_FROM:-1000}" \
     HERD_SECONDS="${HERD_SECONDS:-60}" \
-    $e2e -- remote::chaos remote::herd remote::stale --include-ignored --nocapture --test-threads=4
+    $e2e -- remote::chaos remote::overload remote::stale --include-ignored --nocapture --test-threads=4
 
 # Similar events (one id with different contents, one content with different ids, identical pings) must never be
 # mistaken for duplicates, whatever fails. These tests run in memory, so thousands of schedules take only minutes.

@@ -17,7 +17,7 @@ use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
 /// The startup timeout. It is generous so that a busy machine does not fail a test.
-pub(crate) const START: Duration = Duration::from_mins(1);
+pub(crate) const START_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// A running gateway process, which is killed when this value is dropped.
 pub struct Gateway {
@@ -50,7 +50,7 @@ pub enum StartError {
     },
     /// The gateway exited before it became ready.
     #[error("the gateway exited with {status}:\n{stderr}")]
-    Ended {
+    Exited {
         /// The exit status.
         status: ExitStatus,
         /// The gateway's standard error output.
@@ -58,7 +58,7 @@ pub enum StartError {
     },
     /// The gateway did not report readiness in time.
     #[error("the gateway was not ready in time")]
-    Late,
+    Timeout,
 }
 
 /// Returns the path of a file from the development build, searching the directories above the running executable.
@@ -120,20 +120,20 @@ impl Gateway {
             .stderr(Stdio::piped())
             .spawn()
             .map_err(run)?;
-        let stdout = child.stdout.take().ok_or(StartError::Late)?;
-        let mut stderr = child.stderr.take().ok_or(StartError::Late)?;
+        let stdout = child.stdout.take().ok_or(StartError::Timeout)?;
+        let mut stderr = child.stderr.take().ok_or(StartError::Timeout)?;
         let mut stdout = BufReader::new(stdout);
         let mut line = String::new();
-        let read = timeout(START, stdout.read_line(&mut line)).await;
-        read.map_err(|_| StartError::Late)?.map_err(run)?;
+        let read = timeout(START_TIMEOUT, stdout.read_line(&mut line)).await;
+        read.map_err(|_| StartError::Timeout)?.map_err(run)?;
         let Some((ingress, admin)) = address(&line, "deliveries").zip(address(&line, "admin"))
         else {
-            let mut said = String::new();
-            let _ = stderr.read_to_string(&mut said).await;
+            let mut output = String::new();
+            let _ = stderr.read_to_string(&mut output).await;
             let status = child.wait().await.map_err(run)?;
-            return Err(StartError::Ended {
+            return Err(StartError::Exited {
                 status,
-                stderr: said,
+                stderr: output,
             });
         };
         // Keep reading standard error, so that the gateway never blocks on a full pipe.
@@ -160,12 +160,12 @@ impl Gateway {
     }
 
     /// Waits until the gateway exits by itself, for example at a fail point.
-    pub async fn ended(&mut self) -> io::Result<ExitStatus> {
+    pub async fn wait(&mut self) -> io::Result<ExitStatus> {
         self.child.wait().await
     }
 
     /// Returns whether the gateway has exited.
-    pub fn has_ended(&mut self) -> bool {
+    pub fn has_exited(&mut self) -> bool {
         matches!(self.child.try_wait(), Ok(Some(_)))
     }
 
@@ -189,7 +189,7 @@ impl Gateway {
     }
 
     /// Returns the content and the owner's user id of a file in the gateway's `/proc/PID` directory, such as `limits`.
-    pub fn shown(&self, file: &str) -> io::Result<(String, u32)> {
+    pub fn proc_file(&self, file: &str) -> io::Result<(String, u32)> {
         let file = self.process()?.join(file);
         let owner = std::os::unix::fs::MetadataExt::uid(&fs::metadata(&file)?);
         Ok((fs::read_to_string(file)?, owner))
@@ -218,8 +218,8 @@ impl Gateway {
 
     /// Returns the value of a metric. `name` must include the labels.
     pub async fn metric(&self, name: &str) -> io::Result<i64> {
-        let answer = hookgate::http::client::get(self.admin, "/metrics").await;
-        let (_, text) = answer.map_err(io::Error::other)?;
+        let response = hookgate::http::client::get(self.admin, "/metrics").await;
+        let (_, text) = response.map_err(io::Error::other)?;
         let text = String::from_utf8_lossy(&text);
         let mut lines = text.lines().filter_map(|line| line.split_once(' '));
         let value = lines.find(|(found, _)| *found == name);
@@ -255,8 +255,8 @@ impl Gateway {
                 .and_then(|event| event["sequence"].as_u64())
                 .unwrap_or(0);
             let target = format!("/events?after={after}&limit=500");
-            let answer = hookgate::http::client::get(self.admin, &target).await;
-            let (_, body) = answer.map_err(io::Error::other)?;
+            let response = hookgate::http::client::get(self.admin, &target).await;
+            let (_, body) = response.map_err(io::Error::other)?;
             let mut page: Value = serde_json::from_slice(&body).map_err(io::Error::other)?;
             match page["events"].take() {
                 Value::Array(page) if page.is_empty() => return Ok(all),

@@ -105,9 +105,9 @@ impl MockServer {
                     let (head, body) = request.into_parts();
                     let body = body.collect().await.unwrap_or_default().to_bytes();
                     let request = RecordedRequest { head, body };
-                    let answer = respond(&request);
+                    let reply = respond(&request);
                     record(request);
-                    let Some((status, body)) = answer else {
+                    let Some((status, body)) = reply else {
                         return std::future::pending().await;
                     };
                     let mut response = Response::new(Full::<Bytes>::from(body));

@@ -12,31 +12,34 @@ pub const DEADLINE: Duration = Duration::from_secs(30);
 const MIN_POLL: Duration = Duration::from_millis(5);
 const MAX_POLL: Duration = Duration::from_millis(100);
 
-/// Polls until `holds` returns true. Panics after [`DEADLINE`].
-pub async fn until<F: Future<Output = bool>>(what: &str, holds: impl FnMut() -> F) {
-    until_within(DEADLINE, what, holds).await;
+/// Polls until `condition` returns true. Panics after [`DEADLINE`].
+pub async fn until<F: Future<Output = bool>>(description: &str, condition: impl FnMut() -> F) {
+    until_within(DEADLINE, description, condition).await;
 }
 
-/// Polls until `holds` returns true. Panics after `limit`.
+/// Polls until `condition` returns true. Panics after `limit`.
 pub async fn until_within<F: Future<Output = bool>>(
     limit: Duration,
-    what: &str,
-    mut holds: impl FnMut() -> F,
+    description: &str,
+    mut condition: impl FnMut() -> F,
 ) {
     let wait = async {
         let begun = Instant::now();
-        while !holds().await {
+        while !condition().await {
             pause(begun).await;
         }
     };
-    let came = tokio::time::timeout(limit, wait).await;
-    assert!(came.is_ok(), "timed out after {limit:?}: {what}");
+    let result = tokio::time::timeout(limit, wait).await;
+    assert!(result.is_ok(), "timed out after {limit:?}: {description}");
 }
 
 /// Polls until `remaining` returns zero. Panics if the count does not reach a new minimum for [`DEADLINE`].
 ///
 /// Use this to wait for many events. A timeout for all of them would require a rate, which a busy machine does not reach.
-pub async fn until_zero<F: Future<Output = usize>>(what: &str, mut remaining: impl FnMut() -> F) {
+pub async fn until_zero<F: Future<Output = usize>>(
+    description: &str,
+    mut remaining: impl FnMut() -> F,
+) {
     let (begun, mut minimum) = (Instant::now(), usize::MAX);
     while minimum > 0 {
         let decrease = async {
@@ -50,7 +53,7 @@ pub async fn until_zero<F: Future<Output = usize>>(what: &str, mut remaining: im
         };
         minimum = tokio::time::timeout(DEADLINE, decrease)
             .await
-            .unwrap_or_else(|_| panic!("no progress in {DEADLINE:?}: {minimum} {what}"));
+            .unwrap_or_else(|_| panic!("no progress in {DEADLINE:?}: {minimum} {description}"));
     }
 }
 

@@ -59,7 +59,7 @@ impl Signed {
 
 /// The gateway's response to a delivery.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Answer {
+pub struct Response {
     /// The HTTP status code.
     pub status: u16,
     /// Whether the response marks the event as a duplicate.
@@ -72,9 +72,9 @@ pub struct Answer {
     pub body: Bytes,
 }
 
-impl Answer {
+impl Response {
     /// Returns whether the status is 2xx, which tells the provider that it need not retry.
-    pub fn is_promise(&self) -> bool {
+    pub fn is_success(&self) -> bool {
         StatusCode::from_u16(self.status).is_ok_and(|status| status.is_success())
     }
 }
@@ -98,16 +98,16 @@ impl Connection {
     }
 
     /// Sends a delivery once and reads the complete response. A truncated response is an error.
-    pub async fn deliver(&mut self, signed: &Signed) -> io::Result<Answer> {
-        let answer = self.attempt(signed).await;
-        if answer.is_err() {
+    pub async fn deliver(&mut self, signed: &Signed) -> io::Result<Response> {
+        let response = self.attempt(signed).await;
+        if response.is_err() {
             self.open = None;
         }
-        answer
+        response
     }
 
     /// Sends a request that must get a response.
-    pub async fn send(&mut self, request: &Signed) -> Answer {
+    pub async fn send(&mut self, request: &Signed) -> Response {
         self.deliver(request).await.expect("a response")
     }
 
@@ -117,7 +117,7 @@ impl Connection {
         assert_eq!(response.status, status, "{request:?}: {response:?}");
     }
 
-    async fn attempt(&mut self, signed: &Signed) -> io::Result<Answer> {
+    async fn attempt(&mut self, signed: &Signed) -> io::Result<Response> {
         let (mut sender, mut task) = match self.open.take() {
             Some(open) => open,
             None => self.open().await?,
@@ -135,23 +135,23 @@ impl Connection {
         let request = request
             .body(Full::new(signed.body.clone()))
             .map_err(io::Error::other)?;
-        let mut answer = pin!(sender.send_request(request));
-        let answer = tokio::select! {
+        let mut response = pin!(sender.send_request(request));
+        let response = tokio::select! {
             biased;
-            answer = &mut answer => {
+            response = &mut response => {
                 self.open = Some((sender, task));
-                answer
+                response
             }
             // A request that hyper queues just as the connection ends fails only once its sender is dropped.
             _ = &mut task => {
                 drop(sender);
-                answer.await
+                response.await
             }
         };
-        let (head, body) = answer.map_err(io::Error::other)?.into_parts();
+        let (head, body) = response.map_err(io::Error::other)?.into_parts();
         let body = body.collect().await.map_err(io::Error::other)?.to_bytes();
         let header = |name| head.headers.get(name).and_then(|value| value.to_str().ok());
-        Ok(Answer {
+        Ok(Response {
             status: head.status.as_u16(),
             duplicate: header("hookgate-duplicate") == Some("true"),
             retry_after: header("retry-after").and_then(|value| value.parse().ok()),
@@ -186,9 +186,9 @@ mod tests {
         let providers = (0..8).map(|_| async move {
             let (mut connection, signed) = (Connection::to(address), Signed::post("a/b", &[], ""));
             for _ in 0..1_000 {
-                let answer =
+                let response =
                     tokio::time::timeout(Duration::from_secs(30), connection.deliver(&signed));
-                answer.await.expect("no endless wait").unwrap_err();
+                response.await.expect("no endless wait").unwrap_err();
             }
         });
         providers.collect::<JoinSet<_>>().join_all().await;

@@ -13,7 +13,7 @@ use std::path::Path;
 use bytes::Bytes;
 use serde_json::Value;
 
-use crate::provider::{Answer, Signed};
+use crate::provider::{Response, Signed};
 
 /// A published example signature, with the source configuration and the delivery that test it.
 #[allow(
@@ -40,16 +40,18 @@ pub struct Published {
 }
 
 impl Published {
-    /// Returns whether `answer` is the expected response to this example.
+    /// Returns whether `response` is the expected response to this example.
     #[must_use]
-    pub fn fits(&self, answer: &Answer) -> bool {
+    pub fn is_expected(&self, response: &Response) -> bool {
         match self.valid {
-            true if self.too_large => answer.status == 413,
-            true => answer.is_promise(),
+            true if self.too_large => response.status == 413,
+            true => response.is_success(),
             // This example's options describe a digest without a secret, which anyone could forge, so the source serves
             // no deliveries.
-            false if self.title.ends_with("/example-plain-without-secret") => answer.status == 503,
-            false => [400, 401, 405, 415].contains(&answer.status),
+            false if self.title.ends_with("/example-plain-without-secret") => {
+                response.status == 503
+            }
+            false => [400, 401, 405, 415].contains(&response.status),
         }
     }
 }
@@ -59,7 +61,7 @@ const TENANT: &str = "published";
 
 /// The plugins whose vectors are tested only in the plugin host. Their tokens expired long ago and the real binary's
 /// clock cannot be set, or their certificates would have to be fetched from the provider.
-const ELSEWHERE: [&str; 4] = ["aws-sns", "jwt", "messagebird", "paypal"];
+const HOST_ONLY_PLUGINS: [&str; 4] = ["aws-sns", "jwt", "messagebird", "paypal"];
 
 /// Returns the names of the plugins that have test vectors, sorted.
 pub fn plugins(directory: &Path) -> io::Result<Vec<String>> {
@@ -67,7 +69,9 @@ pub fn plugins(directory: &Path) -> io::Result<Vec<String>> {
     for entry in fs::read_dir(directory)? {
         let entry = entry?;
         let name = entry.file_name();
-        if entry.path().join("vectors.json").exists() && !ELSEWHERE.iter().any(|no| name == *no) {
+        if entry.path().join("vectors.json").exists()
+            && !HOST_ONLY_PLUGINS.iter().any(|no| name == *no)
+        {
             names.push(entry.file_name().to_string_lossy().into_owned());
         }
     }
@@ -103,12 +107,15 @@ fn is_old(vector: &Value, all: &[Value]) -> bool {
     if text(vector, "expect") == "valid" {
         return false;
     }
-    let says = ["old", "in the place of", "tolerance", "later", "5 min"];
+    let message = ["old", "in the place of", "tolerance", "later", "5 min"];
     let same = |other: &Value| {
         let parts = ["headers", "body", "secrets", "url"];
         text(other, "expect") == "valid" && parts.iter().all(|part| other[part] == vector[part])
     };
-    says.iter().any(|word| text(vector, "notes").contains(word)) || all.iter().any(same)
+    message
+        .iter()
+        .any(|word| text(vector, "notes").contains(word))
+        || all.iter().any(same)
 }
 
 fn text<'a>(value: &'a Value, key: &str) -> &'a str {
@@ -163,8 +170,10 @@ const TOO_LARGE: usize = 1 << 20;
 /// or `token` secret.
 fn secret_name(manifest: &Value, is_public: bool) -> String {
     let all = manifest["secrets"].as_array().into_iter().flatten();
-    let mut fitting = all.filter(|secret| (text(secret, "kind") == "public-key") == is_public);
-    let first = fitting.next().map(|secret| text(secret, "name").to_owned());
+    let mut matching = all.filter(|secret| (text(secret, "kind") == "public-key") == is_public);
+    let first = matching
+        .next()
+        .map(|secret| text(secret, "name").to_owned());
     first.unwrap_or_else(|| if is_public { "public_key" } else { "secret" }.into())
 }
 
@@ -210,16 +219,20 @@ fn published(
     let header = vector["sig_header"]
         .as_str()
         .map(|header| ("header", header));
-    let given = entry
+    let configured = entry
         .and_then(|entry| entry["options"].as_object())
         .into_iter()
         .flatten();
-    let given = given.map(|(name, value)| (name.as_str(), value.as_str().unwrap_or_default()));
-    let given: Vec<_> = given
+    let configured =
+        configured.map(|(name, value)| (name.as_str(), value.as_str().unwrap_or_default()));
+    let configured: Vec<_> = configured
         .filter(|_| !by_preset)
         .filter(|(name, _)| header.is_none() || *name != "header")
         .collect();
-    for (name, value) in given.into_iter().chain(header.filter(|_| entry.is_some())) {
+    for (name, value) in configured
+        .into_iter()
+        .chain(header.filter(|_| entry.is_some()))
+    {
         // The plugin's `max_age` option applies in addition to the source's limit, so raise it too.
         let value = if name == "max_age" && any_age {
             "3153600000"

@@ -13,7 +13,7 @@ const DEADLINE: Duration = Duration::from_secs(30);
 
 /// An HTTP response as it was received, with all its headers.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Answer {
+pub struct RawResponse {
     /// The HTTP status code.
     pub status: u16,
     /// The headers, with their names in lowercase.
@@ -22,7 +22,7 @@ pub struct Answer {
     pub body: Vec<u8>,
 }
 
-impl Answer {
+impl RawResponse {
     /// Parses a response. Fails if the header section is incomplete.
     pub fn parse(bytes: &[u8]) -> io::Result<Self> {
         let cut = || {
@@ -68,7 +68,7 @@ pub fn request(method: &str, target: &str, headers: &[(&str, &str)], body: &[u8]
 }
 
 /// Sends `bytes` unchanged and reads the response until the connection closes.
-pub async fn exchange(to: SocketAddr, bytes: &[u8]) -> io::Result<Answer> {
+pub async fn exchange(to: SocketAddr, bytes: &[u8]) -> io::Result<RawResponse> {
     exchange_with_pause(to, bytes, b"").await
 }
 
@@ -78,22 +78,22 @@ pub async fn exchange_with_pause(
     to: SocketAddr,
     first: &[u8],
     second: &[u8],
-) -> io::Result<Answer> {
+) -> io::Result<RawResponse> {
     let talk = async {
         let mut stream = TcpStream::connect(to).await?;
         stream.write_all(first).await?;
-        let mut said = Vec::new();
+        let mut output = Vec::new();
         if !second.is_empty() {
-            stream.read_buf(&mut said).await?;
+            stream.read_buf(&mut output).await?;
             stream.write_all(second).await?;
         }
-        stream.read_to_end(&mut said).await?;
-        io::Result::Ok(said)
+        stream.read_to_end(&mut output).await?;
+        io::Result::Ok(output)
     };
-    let said = timeout(DEADLINE, talk).await??;
-    let answer = Answer::parse(&said)?;
-    match answer.status {
-        100 => Answer::parse(&answer.body),
-        _ => Ok(answer),
+    let output = timeout(DEADLINE, talk).await??;
+    let response = RawResponse::parse(&output)?;
+    match response.status {
+        100 => RawResponse::parse(&response.body),
+        _ => Ok(response),
     }
 }

@@ -9,18 +9,18 @@ use tokio::time::{sleep, timeout};
 pub type Failure = Box<dyn std::error::Error + Send + Sync>;
 
 /// The timeout for one step. It is generous so that a busy machine does not cause a failure.
-pub const PATIENCE: Duration = Duration::from_mins(2);
+pub const STEP_TIMEOUT: Duration = Duration::from_mins(2);
 
 /// The interval between checks of a condition.
 const POLL: Duration = Duration::from_millis(20);
 
-/// Polls until `holds` returns true. On timeout, returns an error that mentions `what`.
+/// Polls until `condition` returns true. On timeout, returns an error that mentions `description`.
 pub async fn until(
-    what: &str,
-    mut holds: impl AsyncFnMut() -> Result<bool, Failure>,
+    description: &str,
+    mut condition: impl AsyncFnMut() -> Result<bool, Failure>,
 ) -> Result<(), Failure> {
-    within(PATIENCE, what, async {
-        while !holds().await? {
+    within(STEP_TIMEOUT, description, async {
+        while !condition().await? {
             sleep(POLL).await;
         }
         Ok(())
@@ -28,13 +28,13 @@ pub async fn until(
     .await
 }
 
-/// Runs `work` with a time limit. On timeout, returns an error that mentions `what`.
+/// Runs `work` with a time limit. On timeout, returns an error that mentions `description`.
 pub async fn within<T>(
     limit: Duration,
-    what: &str,
+    description: &str,
     work: impl Future<Output = Result<T, Failure>>,
 ) -> Result<T, Failure> {
-    let late = |_| format!("timed out after {limit:?} waiting for {what}");
+    let late = |_| format!("timed out after {limit:?} waiting for {description}");
     timeout(limit, work).await.map_err(late)?
 }
 
@@ -43,11 +43,11 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_look_that_never_returns_ends_the_wait() {
+    async fn a_check_that_hangs_times_out() {
         let hung = until("a response", async || std::future::pending().await);
-        let ended = timeout(2 * PATIENCE, hung).await.expect("it ends");
+        let exit = timeout(2 * STEP_TIMEOUT, hung).await.expect("it ends");
         assert_eq!(
-            ended.expect_err("it fails").to_string(),
+            exit.expect_err("it fails").to_string(),
             "timed out after 120s waiting for a response"
         );
     }

@@ -22,7 +22,7 @@ use tokio::net::TcpListener;
 use tokio::process::{Child, Command};
 use tokio::time::timeout;
 
-use crate::gateway::{START, program_command};
+use crate::gateway::{START_TIMEOUT, program_command};
 use crate::poll::until;
 
 /// A running worker process, which is killed when this value is dropped.
@@ -70,11 +70,11 @@ impl Worker {
         let stdout = child.stdout.take().ok_or(io::ErrorKind::BrokenPipe)?;
         let mut line = String::new();
         let mut stdout = BufReader::new(stdout);
-        timeout(START, stdout.read_line(&mut line)).await??;
+        timeout(START_TIMEOUT, stdout.read_line(&mut line)).await??;
         let admin = line.trim().strip_prefix("ready: admin http://");
         let admin = admin.and_then(|admin| admin.parse().ok());
-        let said = || io::Error::other(format!("the worker did not start: {line:?}"));
-        let admin = admin.ok_or_else(said)?;
+        let output = || io::Error::other(format!("the worker did not start: {line:?}"));
+        let admin = admin.ok_or_else(output)?;
         Ok(Self { child, admin })
     }
 
@@ -101,7 +101,7 @@ impl Worker {
     }
 
     /// Returns whether the worker has exited, for example at a fail point.
-    pub fn has_ended(&mut self) -> bool {
+    pub fn has_exited(&mut self) -> bool {
         matches!(self.child.try_wait(), Ok(Some(_)))
     }
 
@@ -131,29 +131,29 @@ pub async fn run(directory: &Path, arguments: &[&str]) -> io::Result<Output> {
 }
 
 /// A function that validates a request body and returns the reason for rejecting it, if any.
-pub type Objection = fn(&[u8]) -> Option<&'static str>;
+pub type BodyCheck = fn(&[u8]) -> Option<&'static str>;
 
 /// The requests that a mock destination has received, and the rules for its responses.
 #[derive(Default)]
-struct Reached {
+struct State {
     /// The accepted requests in order, each as its idempotency key and its event (`SOURCE ID`).
     calls: Vec<(String, String)>,
     /// The most recent request that was received completely.
     latest: Option<(HeaderMap, Bytes)>,
     /// The events to reject, each with the status code to use.
-    refuses: BTreeMap<String, u16>,
+    rejections: BTreeMap<String, u16>,
     /// The check that selects bodies to reject with 422.
-    objection: Option<Objection>,
+    body_check: Option<BodyCheck>,
     /// The number of requests after which the destination stops responding.
-    silent_after: Option<usize>,
+    hang_after: Option<usize>,
 }
 
 /// A mock HTTP destination that runs in the test process.
 #[derive(Clone, Default)]
-pub struct Destination(Arc<Mutex<Reached>>);
+pub struct Destination(Arc<Mutex<State>>);
 
 impl Destination {
-    fn reached(&self) -> MutexGuard<'_, Reached> {
+    fn state(&self) -> MutexGuard<'_, State> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -167,7 +167,7 @@ impl Destination {
                 let all = all.clone();
                 let service = service_fn(move |request| {
                     let all = all.clone();
-                    async move { Ok::<_, Infallible>(all.answer(request).await) }
+                    async move { Ok::<_, Infallible>(all.respond(request).await) }
                 });
                 tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(stream), service));
             }
@@ -175,7 +175,7 @@ impl Destination {
         Ok(address)
     }
 
-    async fn answer(&self, request: Request<Incoming>) -> Response<Full<Bytes>> {
+    async fn respond(&self, request: Request<Incoming>) -> Response<Full<Bytes>> {
         let header = |name: &str| {
             let value = request.headers().get(name);
             let value = value.map(http::HeaderValue::as_bytes).unwrap_or_default();
@@ -187,69 +187,69 @@ impl Destination {
         let key = header("idempotency-key");
         // A request whose body is truncated is not processed.
         let (head, body) = request.into_parts();
-        let whole = body.collect().await.ok();
-        let whole = whole.map(|body| (head.headers, body.to_bytes()));
-        let Some((status, reason)) = self.judge(key, event, whole) else {
+        let complete = body.collect().await.ok();
+        let complete = complete.map(|body| (head.headers, body.to_bytes()));
+        let Some((status, reason)) = self.record(key, event, complete) else {
             return std::future::pending().await;
         };
-        let mut answer = Response::new(Full::from(reason));
-        *answer.status_mut() = StatusCode::from_u16(status).unwrap_or_default();
-        answer
+        let mut response = Response::new(Full::from(reason));
+        *response.status_mut() = StatusCode::from_u16(status).unwrap_or_default();
+        response
     }
 
     /// Records a request. Returns the status and body of the response, or `None` if no response should be sent.
-    fn judge(
+    fn record(
         &self,
         key: String,
         event: String,
-        whole: Option<(HeaderMap, Bytes)>,
+        complete: Option<(HeaderMap, Bytes)>,
     ) -> Option<(u16, &'static str)> {
-        let mut reached = self.reached();
-        let Some((headers, body)) = whole else {
+        let mut state = self.state();
+        let Some((headers, body)) = complete else {
             return Some((400, ""));
         };
-        let reason = reached.objection.and_then(|objection| objection(&body));
-        reached.latest = Some((headers, body));
-        let refused = reached.refuses.get(&event).map(|status| (*status, ""));
-        if let Some(refusal) = refused.or(reason.map(|reason| (422, reason))) {
-            return Some(refusal);
+        let reason = state.body_check.and_then(|body_check| body_check(&body));
+        state.latest = Some((headers, body));
+        let rejected = state.rejections.get(&event).map(|status| (*status, ""));
+        if let Some(rejection) = rejected.or(reason.map(|reason| (422, reason))) {
+            return Some(rejection);
         }
-        reached.calls.push((key, event));
-        let answered = reached.silent_after.unwrap_or(usize::MAX);
-        (reached.calls.len() <= answered).then_some((200, ""))
+        state.calls.push((key, event));
+        let responded = state.hang_after.unwrap_or(usize::MAX);
+        (state.calls.len() <= responded).then_some((200, ""))
     }
 
     /// Rejects the event `id`, given as `SOURCE ID`, with `status` from now on.
-    pub fn refuse(&self, id: &str, status: u16) {
-        self.reached().refuses.insert(id.to_owned(), status);
+    pub fn reject(&self, id: &str, status: u16) {
+        self.state().rejections.insert(id.to_owned(), status);
     }
 
     /// Rejects every body that fails the check, with status 422 and the check's reason.
-    pub fn object(&self, objection: Objection) {
-        self.reached().objection = Some(objection);
+    pub fn reject_if(&self, body_check: BodyCheck) {
+        self.state().body_check = Some(body_check);
     }
 
     /// Removes all rejection rules.
-    pub fn heal(&self) {
-        let mut reached = self.reached();
-        reached.refuses.clear();
-        reached.objection = None;
+    pub fn recover(&self) {
+        let mut state = self.state();
+        state.rejections.clear();
+        state.body_check = None;
     }
 
     /// Stops responding after `calls` requests. Later requests are still processed. `None` makes the destination
     /// respond to new requests again.
-    pub fn fall_silent_after(&self, calls: Option<usize>) {
-        self.reached().silent_after = calls;
+    pub fn hang_after(&self, calls: Option<usize>) {
+        self.state().hang_after = calls;
     }
 
     /// Returns the headers and body of the most recent request.
     pub fn latest(&self) -> Option<(HeaderMap, Bytes)> {
-        self.reached().latest.clone()
+        self.state().latest.clone()
     }
 
     /// Returns the number of accepted requests, including duplicates.
     pub fn calls(&self) -> usize {
-        self.reached().calls.len()
+        self.state().calls.len()
     }
 
     /// Waits until at least `count` requests have been accepted.
@@ -260,7 +260,7 @@ impl Destination {
 
     /// Returns the event of each accepted request in order, including duplicates.
     pub fn called(&self) -> Vec<String> {
-        self.reached()
+        self.state()
             .calls
             .iter()
             .map(|(_, event)| event.clone())
@@ -270,7 +270,7 @@ impl Destination {
     /// Returns the processed events in order, counting each idempotency key only once.
     pub fn effects(&self) -> Vec<String> {
         let mut known = BTreeSet::new();
-        let calls = self.reached().calls.clone();
+        let calls = self.state().calls.clone();
         let first = calls
             .into_iter()
             .filter(|(key, _)| known.insert(key.clone()));

@@ -18,7 +18,7 @@ const COMPUTING: usize = 8;
 const TRICKLING: usize = 200;
 const WANTING_KEYS: usize = 16;
 /// How long a client waits for a response before it starts a new request.
-const PATIENCE: Duration = Duration::from_secs(2);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Writes a plugin that runs an infinite loop to `file`.
 pub fn endless_plugin(file: &str) -> std::io::Result<()> {
@@ -31,9 +31,9 @@ pub fn endless_plugin(file: &str) -> std::io::Result<()> {
 pub async fn silent() -> std::io::Result<()> {
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     println!("ready: {}", listener.local_addr()?);
-    let mut held = Vec::new();
+    let mut connections = Vec::new();
     loop {
-        held.push(listener.accept().await?);
+        connections.push(listener.accept().await?);
     }
 }
 
@@ -42,8 +42,8 @@ pub async fn silent() -> std::io::Result<()> {
 pub fn crowd(flood: Load) -> std::io::Result<()> {
     let address = flood.address;
     thread::spawn(move || beside(address));
-    let taken = open_loop::run(flood)?;
-    println!("RESULT {} {}", taken.count(), taken.failed);
+    let latencies = open_loop::run(flood)?;
+    println!("RESULT {} {}", latencies.count(), latencies.failed);
     Ok(())
 }
 
@@ -53,10 +53,10 @@ async fn beside(to: SocketAddr) {
         tokio::spawn(trickle(to, Duration::from_millis(5 * number as u64)));
     }
     for _ in 0..COMPUTING {
-        tokio::spawn(again(to, |_| post("spin", "{}")));
+        tokio::spawn(send_repeatedly(to, |_| post("spin", "{}")));
     }
     for client in 0..WANTING_KEYS {
-        tokio::spawn(again(to, move |n| unknown_key(client, n)));
+        tokio::spawn(send_repeatedly(to, move |n| unknown_key(client, n)));
     }
     std::future::pending::<()>().await;
 }
@@ -80,14 +80,14 @@ fn unknown_key(client: usize, number: u64) -> String {
 }
 
 /// Sends requests sequentially, each on a new connection.
-async fn again(to: SocketAddr, request: impl Fn(u64) -> String) {
+async fn send_repeatedly(to: SocketAddr, request: impl Fn(u64) -> String) {
     for number in 0.. {
-        let asked = async {
+        let query = async {
             let mut stream = TcpStream::connect(to).await?;
             stream.write_all(request(number).as_bytes()).await?;
             stream.read_to_end(&mut Vec::new()).await
         };
-        if !matches!(timeout(PATIENCE, asked).await, Ok(Ok(_))) {
+        if !matches!(timeout(REQUEST_TIMEOUT, query).await, Ok(Ok(_))) {
             sleep(Duration::from_millis(10)).await;
         }
     }
@@ -101,22 +101,22 @@ async fn trickle(to: SocketAddr, after: Duration) {
             continue;
         };
         let head = b"POST /in/a/gh HTTP/1.1\r\nhost: ladder\r\ncontent-length: 900000\r\n\r\n";
-        let mut goes_on = stream.write_all(head).await.is_ok();
-        while goes_on {
+        let mut is_open = stream.write_all(head).await.is_ok();
+        while is_open {
             sleep(Duration::from_millis(100)).await;
-            goes_on = stream.write_all(b"x").await.is_ok();
+            is_open = stream.write_all(b"x").await.is_ok();
         }
     }
 }
 
-/// Keeps the CPU busy at `thousandths` / 1000 of a core for the duration `lasts`.
-pub fn busy(thousandths: u32, lasts: Duration) {
+/// Keeps the CPU busy at `thousandths` / 1000 of a core for the duration `duration`.
+pub fn busy(thousandths: u32, duration: Duration) {
     let threads = thousandths.div_ceil(1000).max(1);
     let part = f64::from(thousandths) / f64::from(threads) / 1000.0;
     let started = Instant::now();
     let compute = move || {
         let mut computed = Duration::ZERO;
-        while started.elapsed() < lasts {
+        while started.elapsed() < duration {
             if computed > started.elapsed().mul_f64(part) {
                 thread::park_timeout(Duration::from_micros(500));
                 continue;

@@ -48,7 +48,7 @@ pub fn setup() -> Arc<SourceSetup> {
 }
 
 /// Returns the text before and after the twelve-digit number in a body of `length` bytes.
-pub fn around(length: usize) -> (&'static str, String) {
+pub fn body_frame(length: usize) -> (&'static str, String) {
     let head = r#"{"action":"opened","issue":{"id":"#;
     let middle = r#"},"text":""#;
     let fill = length.saturating_sub(head.len() + 12 + middle.len() + 2);
@@ -58,7 +58,7 @@ pub fn around(length: usize) -> (&'static str, String) {
 /// Returns a GitHub-like body of `length` bytes. Each `number` gives a different body, because real events differ in
 /// their content and not only in their ids.
 pub fn body(length: usize, number: u64) -> Vec<u8> {
-    let (head, tail) = around(length);
+    let (head, tail) = body_frame(length);
     format!("{head}{number:012}{tail}").into_bytes()
 }
 

@@ -105,7 +105,7 @@ impl Server<'_> {
         })
     }
 
-    async fn round(self, events: &Events, work: Work, lasts: Duration) -> Result<Figures> {
+    async fn round(self, events: &Events, work: Work, duration: Duration) -> Result<Figures> {
         let mut deployment = self.start(events, work).await?;
         let Deployment {
             program,
@@ -115,7 +115,7 @@ impl Server<'_> {
         } = &mut deployment;
         let (cpu_before, began) = (program.cpu_time()?, Instant::now());
         let accepts = provider
-            .closed_loop(CONNECTIONS, lasts, events.count() / 3)
+            .closed_loop(CONNECTIONS, duration, events.count() / 3)
             .await?;
         let count = f64::from(provider.sent);
         let rate = if work == Work::Accept {
@@ -126,7 +126,11 @@ impl Server<'_> {
         };
         let cpu = program.cpu_time()?.saturating_sub(cpu_before).as_secs_f64() * 1e6 / count;
         let [p50, p99, arrival_p50, arrival_p99] = match work {
-            Work::Latency => application.latencies(provider, half(rate), lasts).await?,
+            Work::Latency => {
+                application
+                    .latencies(provider, half(rate), duration)
+                    .await?
+            }
             Work::Accept | Work::Deliver => [MISSING; 4],
         };
         let memory = program.mebibytes("VmHWM:")?;
@@ -161,7 +165,7 @@ fn half(rate: f64) -> u32 {
 async fn alternate<const N: usize>(
     setups: &[(&str, Server<'_>, &Events, Work); N],
     rounds: u32,
-    lasts: Duration,
+    duration: Duration,
 ) -> Result<[Vec<Figures>; N]> {
     let mut results: [Vec<Figures>; N] = std::array::from_fn(|_| Vec::new());
     let mut order: Vec<usize> = (0..N).collect();
@@ -169,7 +173,7 @@ async fn alternate<const N: usize>(
         for &index in &order {
             let (name, server, events, work) = setups[index];
             eprintln!("round {round} of {rounds}: {name}");
-            results[index].push(server.round(events, work, lasts).await?);
+            results[index].push(server.round(events, work, duration).await?);
         }
         order.reverse();
     }

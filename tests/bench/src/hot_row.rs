@@ -11,15 +11,15 @@ use crate::queue::{Queue, Result};
 use crate::worker::Worker;
 
 const PAGE: &str = include_str!("../../../docs/guides/postgres.md");
-const TURN: u32 = 3_000;
-const TURNS: u32 = 5;
+const ROUND_EVENTS: u32 = 3_000;
+const ROUNDS: u32 = 5;
 
 /// The variants to compare: whether the row is locked, and the milliseconds of work between reading and writing it.
-const WAYS: [(bool, u32); 4] = [(false, 0), (true, 0), (false, 2), (true, 2)];
+const VARIANTS: [(bool, u32); 4] = [(false, 0), (true, 0), (false, 2), (true, 2)];
 
 /// The results of all rounds of one variant.
 #[derive(Clone, Default)]
-struct Tally {
+struct Totals {
     times: Vec<Duration>,
     conflicts: u32,
     parked: u32,
@@ -47,30 +47,30 @@ async fn install(sql: &Sql, (is_locked, work): (bool, u32)) -> Result<()> {
     Ok(())
 }
 
-async fn turn(sql: &Sql, [gateway, program]: [&str; 2], tally: &mut Tally) -> Result<()> {
-    let queue = Queue::start(gateway, TURN, TURN).await?;
+async fn turn(sql: &Sql, [gateway, program]: [&str; 2], totals: &mut Totals) -> Result<()> {
+    let queue = Queue::start(gateway, ROUND_EVENTS, ROUND_EVENTS).await?;
     let to = format!(
         "databases.a.url = '{}'\ndestinations.a = {{ database = 'a', function = 'sell' }}",
         sql.url
     );
     let (worker, began) = (Worker::with(program, &queue, &to)?, Instant::now());
     let count = async |name: &str| worker.metric(name).await.unwrap_or(0);
-    let ended = async {
+    let exit = async {
         loop {
             let parked = count("events_total{outcome=\"parked\"}").await;
-            if parked + count("events_total{outcome=\"done\"}").await == TURN {
+            if parked + count("events_total{outcome=\"done\"}").await == ROUND_EVENTS {
                 return parked;
             }
             sleep(Duration::from_millis(10)).await;
         }
     };
-    let parked = timeout(Duration::from_mins(10), ended).await?;
-    tally.times.push(began.elapsed());
-    tally.parked += parked;
-    tally.conflicts += count("attempts_total{destination=\"a\",result=\"conflict\"}").await;
+    let parked = timeout(Duration::from_mins(10), exit).await?;
+    totals.times.push(began.elapsed());
+    totals.parked += parked;
+    totals.conflicts += count("attempts_total{destination=\"a\",result=\"conflict\"}").await;
     match sql.ask("SELECT sold FROM stock").await {
-        sold if sold == (TURN - parked).to_string() => Ok(()),
-        sold => Err(format!("the row counts {sold} of {TURN} events").into()),
+        sold if sold == (ROUND_EVENTS - parked).to_string() => Ok(()),
+        sold => Err(format!("the row counts {sold} of {ROUND_EVENTS} events").into()),
     }
 }
 
@@ -80,13 +80,13 @@ pub async fn compare(programs: [&str; 2]) -> Result<()> {
     let server = Postgres::start("", &[])?;
     let sql = server.database().await?;
     DatabaseSettings::from_url(&sql.url)?.migrate().await?;
-    let mut tallies = vec![Tally::default(); WAYS.len()];
-    for number in 1..=TURNS {
-        eprintln!("turn {number} of {TURNS}");
-        for (way, tally) in WAYS.into_iter().zip(&mut tallies) {
+    let mut all_totals = vec![Totals::default(); VARIANTS.len()];
+    for number in 1..=ROUNDS {
+        eprintln!("turn {number} of {ROUNDS}");
+        for (way, totals) in VARIANTS.into_iter().zip(&mut all_totals) {
             install(&sql, way).await?;
-            turn(&sql, programs, tally).await?;
-            tally.deadlocks += server
+            turn(&sql, programs, totals).await?;
+            totals.deadlocks += server
                 .log()
                 .iter()
                 .filter(|line| line.contains("deadlock detected"))
@@ -98,21 +98,21 @@ pub async fn compare(programs: [&str; 2]) -> Result<()> {
     );
     for (
         (is_locked, work),
-        Tally {
+        Totals {
             times,
             conflicts,
             parked,
             deadlocks,
         },
-    ) in WAYS.into_iter().zip(tallies)
+    ) in VARIANTS.into_iter().zip(all_totals)
     {
         let way = if is_locked {
             "FOR UPDATE"
         } else {
             "optimistic"
         };
-        let rate = f64::from(TURN) / crate::median(times).as_secs_f64();
-        let conflicts = f64::from(conflicts) / f64::from(TURN * TURNS);
+        let rate = f64::from(ROUND_EVENTS) / crate::median(times).as_secs_f64();
+        let conflicts = f64::from(conflicts) / f64::from(ROUND_EVENTS * ROUNDS);
         println!("| {way} | {work} ms | {rate:.0} | {conflicts:.1} | {parked} | {deadlocks} |");
     }
     Ok(())

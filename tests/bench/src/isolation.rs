@@ -73,14 +73,14 @@ impl Application {
             while let Ok((stream, _)) = listener.accept().await {
                 let application = Arc::clone(&application);
                 let service =
-                    service_fn(move |request| Arc::clone(&application).answer(request, behavior));
+                    service_fn(move |request| Arc::clone(&application).respond(request, behavior));
                 connections
                     .spawn(http1::Builder::new().serve_connection(TokioIo::new(stream), service));
             }
         }))
     }
 
-    async fn answer(
+    async fn respond(
         self: Arc<Self>,
         request: http::Request<hyper::body::Incoming>,
         behavior: Behavior,
@@ -125,13 +125,13 @@ impl Application {
 
 /// A running `hookgate serve`. The tenant `b` and the idle tenants have one application, and the tenants `a0`, `a1` and
 /// so on have another.
-struct Site<'a> {
+struct Instance<'a> {
     program: Program,
     gateway: &'a str,
     directory: TempDir,
 }
 
-impl<'a> Site<'a> {
+impl<'a> Instance<'a> {
     fn start(
         gateway: &'a str,
         more: &str,
@@ -222,7 +222,7 @@ async fn round(
         TcpListener::bind("127.0.0.1:0").await?,
     );
     socket.bind(([127, 0, 0, 1], 0).into())?;
-    let site = Site::start(
+    let site = Instance::start(
         gateway,
         "",
         (failing, socket.local_addr()?),
@@ -298,7 +298,7 @@ pub async fn large_backlog(gateway: &str, events: u32) -> Result<()> {
         events / 5,
     );
     let address = listener.local_addr()?;
-    let site = Site::start(gateway, "limits.max_backlog = 0\n", (1, address), address)?;
+    let site = Instance::start(gateway, "limits.max_backlog = 0\n", (1, address), address)?;
     let _server = application.serve(listener, Behavior::Healthy);
     println!(
         "| phase | events | events/s | highest MiB | parking file MiB |\n|---|---|---|---|---|"

@@ -8,7 +8,7 @@ use std::ops::Range;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use crate::decision::{around, body, signature};
+use crate::decision::{body, body_frame, signature};
 use crate::ms;
 use crate::open_loop::{self, Latencies, Load};
 use crate::program::{HEAD, Program, SOURCE};
@@ -39,7 +39,7 @@ fn latency(gateway: &Program) -> Result<()> {
     let bursts = burst::prepare();
     let load = small_events(gateway, SMALL_LENGTH, SECONDS);
     let before = gateway.mebibytes("VmRSS:")?;
-    let (address, end) = (load.address, Instant::now() + load.lasts);
+    let (address, end) = (load.address, Instant::now() + load.duration);
     let sender = std::thread::spawn(move || burst::send_all(address, bursts, end));
     let latencies = open_loop::run(load)?;
     let outcome = sender.join().map_err(|_| "the sender panicked")?;
@@ -58,16 +58,16 @@ fn latency(gateway: &Program) -> Result<()> {
 }
 
 fn small_events(gateway: &Program, length: usize, seconds: u32) -> Load {
-    let (head, tail) = around(length);
+    let (head, tail) = body_frame(length);
     // The additional second covers the warm-up.
     let numbers = 1..=u64::from(RATE * (seconds + 1));
     Load {
         address: gateway.addresses[0],
         source: "t/gh".to_owned(),
         rate: RATE,
-        lasts: Duration::from_secs(seconds.into()),
+        duration: Duration::from_secs(seconds.into()),
         connections: 64,
-        around: (head.to_owned(), tail),
+        body_frame: (head.to_owned(), tail),
         signatures: numbers
             .map(|number| signature(&body(length, number)))
             .collect(),

@@ -13,7 +13,7 @@
 //! | `serve RUNG` | serves rung 1 (plain hyper), 2 (native HMAC) or 3 (the plugin in a new sandbox instance) |
 //! | `sandbox` | alternates native and sandboxed verification on one thread and prints the medians |
 //! | `load` | sends deliveries at a fixed rate (see [`open_loop`]) |
-//! | `redis MS`, `aws MS` | run backends that delay each call by `MS` milliseconds (see [`stand_in`]) |
+//! | `redis MS`, `aws MS` | run backends that delay each call by `MS` milliseconds (see [`emulator`]) |
 //! | `fsync` | measures the storage device alone |
 //! | `queue` | consumes the embedded queue with the AWS SDK (see [`queue`]) |
 //! | `worker` | consumes the embedded queue with the worker (see [`worker`]) |
@@ -43,6 +43,7 @@ mod console;
 mod control;
 mod crowd;
 mod decision;
+mod emulator;
 mod end_to_end;
 mod footprint;
 mod history;
@@ -58,7 +59,6 @@ mod provider;
 mod queue;
 mod report;
 mod single;
-mod stand_in;
 mod worker;
 
 use std::convert::Infallible;
@@ -67,7 +67,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use decision::{
-    accepts, around, body, delivery, github, native_key, setup, signature, signed, verify,
+    accepts, body, body_frame, delivery, github, native_key, setup, signature, signed, verify,
 };
 use footprint::deep_queue::{self, Fill};
 use hookgate_plugin_host::{SourceSetup, WasmPlugin};
@@ -102,9 +102,9 @@ const USAGE: &str = "ladder end-to-end HOOKGATE QHOOK ROUNDS OUTPUT.json, ladder
 fn main() {
     let arguments: Vec<_> = std::env::args().skip(1).collect();
     match arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
-        ["serve", "1"] => serve(Rung::Raw),
-        ["serve", "2"] => serve(Rung::Native(native_key())),
-        ["serve", "3"] => serve(Rung::Sandbox(github(), setup())),
+        ["serve", "1"] => serve(Baseline::Raw),
+        ["serve", "2"] => serve(Baseline::Native(native_key())),
+        ["serve", "3"] => serve(Baseline::Sandbox(github(), setup())),
         ["sandbox"] => compare(),
         ["sign", length, count] => {
             sign(number(length) as usize, number(count).into()).expect("somewhere to write to");
@@ -129,13 +129,13 @@ fn main() {
             crowd::crowd(flood).expect("connections");
         }
         ["busy", thousandths, seconds] => {
-            let lasts = Duration::from_secs(number(seconds).into());
-            crowd::busy(number(thousandths), lasts);
+            let duration = Duration::from_secs(number(seconds).into());
+            crowd::busy(number(thousandths), duration);
         }
         ["silent"] => crowd::silent().expect("a port"),
         ["endless-plugin", file] => crowd::endless_plugin(file).expect("a writable file"),
-        ["redis", delay] => stand_in::redis(Duration::from_millis(number(delay).into())),
-        ["aws", delay] => stand_in::aws(Duration::from_millis(number(delay).into())),
+        ["redis", delay] => emulator::redis(Duration::from_millis(number(delay).into())),
+        ["aws", delay] => emulator::aws(Duration::from_millis(number(delay).into())),
         ["fsync", directory] => fsync(directory).expect("a directory that can be written to"),
         ref other => measure(other).expect("a measurement"),
     }
@@ -205,7 +205,7 @@ fn number(text: &str) -> u32 {
 fn sign(length: usize, count: u64) -> std::io::Result<()> {
     use std::io::Write;
     let mut out = std::io::BufWriter::new(std::io::stdout().lock());
-    let (head, tail) = around(length);
+    let (head, tail) = body_frame(length);
     writeln!(out, "{head}\n{tail}")?;
     for number in 1..=count {
         writeln!(out, "{}", signature(&body(length, number)))?;
@@ -234,9 +234,9 @@ fn deliveries(
         address: address.parse().expect("an address"),
         source: source.to_owned(),
         rate: number(rate),
-        lasts: Duration::from_secs(number(seconds).into()),
+        duration: Duration::from_secs(number(seconds).into()),
         connections: number(connections) as usize,
-        around: (head, tail),
+        body_frame: (head, tail),
         signatures: lines.collect(),
     }
 }
@@ -244,9 +244,9 @@ fn deliveries(
 /// Sends the load. Prints the number of measured deliveries, the 50th, 99th and 99.9th latency percentiles in ms, and
 /// the number of failures.
 fn load(load: open_loop::Load) {
-    let taken = open_loop::run(load).expect("connections");
-    let [p50, p99, p999] = [500, 990, 999].map(|of_1000| ms(taken.permille(of_1000)));
-    let (count, failed) = (taken.count(), taken.failed);
+    let latencies = open_loop::run(load).expect("connections");
+    let [p50, p99, p999] = [500, 990, 999].map(|of_1000| ms(latencies.permille(of_1000)));
+    let (count, failed) = (latencies.count(), latencies.failed);
     println!("RESULT {count} {p50:.3} {p99:.3} {p999:.3} {failed}");
 }
 
@@ -268,15 +268,15 @@ fn fsync(directory: &str) -> std::io::Result<()> {
     Ok(())
 }
 
-enum Rung {
+enum Baseline {
     Raw,
     Native(hmac::Key),
     Sandbox(Box<WasmPlugin>, Arc<SourceSetup>),
 }
 
 #[tokio::main]
-async fn serve(rung: Rung) {
-    let rung = Arc::new(rung);
+async fn serve(baseline: Baseline) {
+    let baseline = Arc::new(baseline);
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0")
         .await
         .expect("a port");
@@ -289,14 +289,14 @@ async fn serve(rung: Rung) {
             continue;
         };
         let _ = stream.set_nodelay(true);
-        let rung = Arc::clone(&rung);
-        let service = service_fn(move |request| answer(Arc::clone(&rung), request));
+        let baseline = Arc::clone(&baseline);
+        let service = service_fn(move |request| respond(Arc::clone(&baseline), request));
         tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(stream), service));
     }
 }
 
-async fn answer(
-    rung: Arc<Rung>,
+async fn respond(
+    baseline: Arc<Baseline>,
     request: Request<Incoming>,
 ) -> Result<Response<Full<Bytes>>, Infallible> {
     let (head, body) = request.into_parts();
@@ -305,18 +305,18 @@ async fn answer(
         .await
         .map(http_body_util::Collected::to_bytes)
         .unwrap_or_default();
-    let good = match &*rung {
-        Rung::Raw => true,
-        Rung::Native(key) => verify(key, &head.headers, &body),
-        Rung::Sandbox(plugin, setup) => accepts(plugin, &delivery(head.headers, body), setup),
+    let good = match &*baseline {
+        Baseline::Raw => true,
+        Baseline::Native(key) => verify(key, &head.headers, &body),
+        Baseline::Sandbox(plugin, setup) => accepts(plugin, &delivery(head.headers, body), setup),
     };
-    let mut answer = Response::new(Full::default());
-    *answer.status_mut() = if good {
+    let mut response = Response::new(Full::default());
+    *response.status_mut() = if good {
         http::StatusCode::ACCEPTED
     } else {
         http::StatusCode::UNAUTHORIZED
     };
-    Ok(answer)
+    Ok(response)
 }
 
 /// Alternates native and sandboxed verification on one thread and prints the results.

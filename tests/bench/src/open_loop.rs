@@ -34,18 +34,18 @@ pub struct Load {
     /// The number of deliveries per second.
     pub rate: u32,
     /// The duration of the measurement.
-    pub lasts: Duration,
+    pub duration: Duration,
     /// The number of connections, which limits the number of requests in flight.
     pub connections: usize,
     /// The text before and after the number in each body.
-    pub around: (String, String),
+    pub body_frame: (String, String),
     /// The signatures of the bodies, starting with body number 1.
     pub signatures: Vec<String>,
 }
 
 impl Load {
     fn request(&self, number: u64, began: Instant) -> Request<Full<Bytes>> {
-        let (head, tail) = &self.around;
+        let (head, tail) = &self.body_frame;
         // Use the signed bodies in order, and start over when they run out.
         let at = usize::try_from(number).unwrap_or_default() % self.signatures.len();
         let body = format!("{head}{:012}{tail}", at + 1);
@@ -66,7 +66,7 @@ impl Load {
 pub struct Pace {
     pub address: SocketAddr,
     pub rate: u32,
-    pub lasts: Duration,
+    pub duration: Duration,
     pub connections: usize,
     /// The status that counts as success.
     pub accepted: StatusCode,
@@ -75,7 +75,7 @@ pub struct Pace {
 impl Pace {
     /// Returns the number of deliveries, including those of the warm-up.
     pub fn total(&self) -> u64 {
-        let millis = (WARM_UP + self.lasts).as_millis();
+        let millis = (WARM_UP + self.duration).as_millis();
         u64::try_from(millis).unwrap_or(u64::MAX) * u64::from(self.rate) / 1000
     }
 }
@@ -139,7 +139,7 @@ struct Schedule {
     /// One permit for each delivery that is due.
     due: Semaphore,
     next: AtomicU64,
-    taken: Mutex<Vec<(Duration, Instant)>>,
+    samples: Mutex<Vec<(Duration, Instant)>>,
     failed: AtomicUsize,
 }
 
@@ -179,11 +179,11 @@ impl Schedule {
             if due < counted_from {
                 continue;
             }
-            let taken = due.elapsed();
-            self.taken
+            let latency = due.elapsed();
+            self.samples
                 .lock()
                 .unwrap_or_else(PoisonError::into_inner)
-                .push((taken, due));
+                .push((latency, due));
             if !good {
                 self.failed.fetch_add(1, Ordering::Relaxed);
             }
@@ -222,7 +222,7 @@ pub async fn run(load: Load) -> std::io::Result<Latencies> {
     let pace = Pace {
         address: load.address,
         rate: load.rate,
-        lasts: load.lasts,
+        duration: load.duration,
         connections: load.connections,
         accepted: StatusCode::ACCEPTED,
     };
@@ -237,14 +237,14 @@ pub async fn send(pace: Pace, requests: Requests) -> std::io::Result<Latencies> 
         connections.push(connect(pace.address).await?);
     }
     // Growing this vector during a long run would look like a pause of the server.
-    let taken = Vec::with_capacity(usize::try_from(pace.total()).unwrap_or_default());
+    let samples = Vec::with_capacity(usize::try_from(pace.total()).unwrap_or_default());
     let schedule = Arc::new(Schedule {
         pace,
         requests,
         start: Instant::now(),
         due: Semaphore::new(0),
         next: AtomicU64::new(0),
-        taken: Mutex::new(taken),
+        samples: Mutex::new(samples),
         failed: AtomicUsize::new(0),
     });
     let pacer = Arc::clone(&schedule);
@@ -258,7 +258,7 @@ pub async fn send(pace: Pace, requests: Requests) -> std::io::Result<Latencies> 
     let _ = pacer.join();
     let mut sorted = std::mem::take(
         &mut *schedule
-            .taken
+            .samples
             .lock()
             .unwrap_or_else(PoisonError::into_inner),
     );

@@ -48,7 +48,7 @@ fn command(program: &str, queue: &Queue, arguments: &str) -> Result<Duration> {
     }
 }
 
-async fn emptied(queue: &Queue) -> Result<()> {
+async fn until_drained(queue: &Queue) -> Result<()> {
     let wait = async {
         while queue.expect_empty().await.is_err() {
             sleep(Duration::from_millis(200)).await;
@@ -69,8 +69,8 @@ async fn send(to: SocketAddr, key: u32, start: Instant) -> Result<()> {
         sleep_until(due(start, number)).await;
         sender.ready().await?;
         match sender.send_request(request.body(body)?).await? {
-            answer if answer.status() == 202 => drop(answer.collect().await?),
-            answer => return Err(answer.status().to_string().into()),
+            response if response.status() == 202 => drop(response.collect().await?),
+            response => return Err(response.status().to_string().into()),
         }
     }
     Ok(())
@@ -88,7 +88,7 @@ async fn run(gateway: &str, program: &str, has_poison: bool) -> Result<Vec<(u32,
         Arc::new(Mutex::new(Vec::new())),
     );
     let (noted, repaired) = (Arc::clone(&effects), due(start, REPAIRED * RATE));
-    let judge = move |headers: &http::HeaderMap| {
+    let accepts = move |headers: &http::HeaderMap| {
         let number = String::from_utf8_lossy(headers["ce-id"].as_bytes())
             .parse()
             .expect("a number");
@@ -101,21 +101,21 @@ async fn run(gateway: &str, program: &str, has_poison: bool) -> Result<Vec<(u32,
         }
         !is_poison
     };
-    let _worker = Worker::start(program, &queue, Duration::ZERO, "", judge).await?;
+    let _worker = Worker::start(program, &queue, Duration::ZERO, "", accepts).await?;
     let senders: JoinSet<_> = (0..KEYS)
         .map(|key| send(queue.ingress, key, start))
         .collect();
     sleep_until(repaired).await;
     command(program, &queue, "replay --all")?;
     crate::join_all(senders).await?;
-    emptied(&queue).await?;
+    until_drained(&queue).await?;
     let effects = effects.lock().expect("no panic").clone();
     for key in 0..KEYS {
-        let came = effects
+        let result = effects
             .iter()
             .map(|(number, _)| *number)
             .filter(|number| number % KEYS == key);
-        if !came.eq((key..RATE * SECONDS).step_by(KEYS as usize)) {
+        if !result.eq((key..RATE * SECONDS).step_by(KEYS as usize)) {
             return Err(
                 format!("the events of key {key} did not come once each and in order").into(),
             );
@@ -176,7 +176,7 @@ pub async fn large(gateway: &str, programs: &[&str]) -> Result<()> {
         eprintln!("parking {LARGE} events of {keys} keys: some minutes");
         let queue = Queue::start(gateway, LARGE, keys).await?;
         let worker = Worker::start(last, &queue, Duration::ZERO, "", |_| false).await?;
-        emptied(&queue).await?;
+        until_drained(&queue).await?;
         drop(worker);
         println!(
             "| `parked list`, {keys} keys | worker runs | was killed | is stopped | its MiB |\n|---|---|---|---|---|"

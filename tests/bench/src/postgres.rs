@@ -14,14 +14,18 @@ use crate::queue::{Queue, Result};
 use crate::report::{Table, medians};
 use crate::worker::Worker;
 
-const TURN: u32 = 5000;
-const TURNS: u32 = 3;
+const ROUND_EVENTS: u32 = 5000;
+const ROUNDS: u32 = 3;
 
 /// The name of each of the worker's setups, its number of ordering keys, and its further settings.
 const SETUPS: [(&str, u32, &str); 4] = [
-    ("parking in a file, distinct keys", TURN, ""),
+    ("parking in a file, distinct keys", ROUND_EVENTS, ""),
     ("parking in a file, 100 keys", 100, ""),
-    ("parking in the database, distinct keys", TURN, IN_DATABASE),
+    (
+        "parking in the database, distinct keys",
+        ROUND_EVENTS,
+        IN_DATABASE,
+    ),
     ("parking in the database, 100 keys", 100, IN_DATABASE),
 ];
 const IN_DATABASE: &str = "parking.database = 'a'";
@@ -32,20 +36,20 @@ fn pgbench(sql: &Sql, row: &str) -> Result<Duration> {
     let insert =
         format!("INSERT INTO hookgate.webhook_events OVERRIDING USER VALUE VALUES ({row})");
     std::fs::write(&script, insert)?;
-    let options = format!("-n -c 10 -j 2 -t {} -M prepared -f", TURN / 10);
+    let options = format!("-n -c 10 -j 2 -t {} -M prepared -f", ROUND_EVENTS / 10);
     let mut command = Command::new(program("pgbench")?);
-    let ran = command
+    let result = command
         .args(options.split(' '))
         .arg(script.path())
         .arg(&sql.url)
         .output()?;
-    let said = String::from_utf8([ran.stdout, ran.stderr].concat())?;
-    let rate = said
+    let output = String::from_utf8([result.stdout, result.stderr].concat())?;
+    let rate = output
         .split_whitespace()
         .skip_while(|word| *word != "tps")
         .nth(2);
-    let rate: f64 = rate.ok_or(&*said)?.parse()?;
-    Ok(Duration::from_secs_f64(f64::from(TURN) / rate))
+    let rate: f64 = rate.ok_or(&*output)?.parse()?;
+    Ok(Duration::from_secs_f64(f64::from(ROUND_EVENTS) / rate))
 }
 
 async fn worker(
@@ -54,14 +58,14 @@ async fn worker(
     keys: u32,
     more: &str,
 ) -> Result<Duration> {
-    let queue = Queue::start(gateway, TURN, keys).await?;
+    let queue = Queue::start(gateway, ROUND_EVENTS, keys).await?;
     let to = format!(
         "databases.a.url = '{}'\ndestinations.a.database = 'a'\n{more}",
         sql.url
     );
     let (worker, began) = (Worker::with(program, &queue, &to)?, Instant::now());
     let done = async {
-        while worker.metric("events_total{outcome=\"done\"}").await.ok() != Some(TURN) {
+        while worker.metric("events_total{outcome=\"done\"}").await.ok() != Some(ROUND_EVENTS) {
             sleep(Duration::from_millis(50)).await;
         }
     };
@@ -80,10 +84,10 @@ async fn rate(sql: &Sql, write: impl Future<Output = Result<Duration>>) -> Resul
     let rows = sql
         .ask("SELECT count(*) FROM hookgate.webhook_events")
         .await;
-    if rows != TURN.to_string() {
-        return Err(format!("{rows} of {TURN} rows were written").into());
+    if rows != ROUND_EVENTS.to_string() {
+        return Err(format!("{rows} of {ROUND_EVENTS} rows were written").into());
     }
-    Ok(f64::from(TURN) / took.as_secs_f64())
+    Ok(f64::from(ROUND_EVENTS) / took.as_secs_f64())
 }
 
 /// Alternates `pgbench` and one or more builds of the worker, and prints the medians.
@@ -93,7 +97,7 @@ pub async fn speed(gateway: &str, workers: &[&str]) -> Result<()> {
     let sql = server.database().await?;
     DatabaseSettings::from_url(&sql.url)?.migrate().await?;
     let first = workers.first().ok_or("name a worker")?;
-    worker(&sql, [gateway, first], TURN, "").await?;
+    worker(&sql, [gateway, first], ROUND_EVENTS, "").await?;
     // Escape the colons, because pgbench would treat the text after a colon as a variable name.
     let row = "SELECT replace(format('0, %L, %L, %L, %L, %L, %L, %L, now(), NULL, NULL, NULL, E%L, %L',
         destination, effect, key, tenant, source, id, type, context, convert_from(body, 'UTF8')), ':', '\\x3a')
@@ -102,11 +106,11 @@ pub async fn speed(gateway: &str, workers: &[&str]) -> Result<()> {
     let mut table = Table::new("setup", ["rows/s", "pgbench rows/s", "ratio"]);
     for (name, keys, settings) in SETUPS {
         let mut rounds = vec![Vec::new(); workers.len()];
-        for turn in 1..=TURNS {
+        for turn in 1..=ROUNDS {
             let limit = rate(&sql, async { pgbench(&sql, &row) }).await?;
             for (program, rounds) in workers.iter().zip(&mut rounds) {
                 let own = rate(&sql, worker(&sql, [gateway, program], keys, settings)).await?;
-                eprintln!("{name}, round {turn} of {TURNS}: {own:.0} rows/s with {program}");
+                eprintln!("{name}, round {turn} of {ROUNDS}: {own:.0} rows/s with {program}");
                 rounds.push([own, limit, own / limit]);
             }
         }

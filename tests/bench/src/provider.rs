@@ -119,11 +119,11 @@ impl Provider {
             .expect("a request")
     }
 
-    /// Sends events as fast as they are accepted, until `lasts` is over or `limit` events are sent. Returns the rate.
+    /// Sends events as fast as they are accepted, until `duration` is over or `limit` events are sent. Returns the rate.
     pub async fn closed_loop(
         &mut self,
         connections: usize,
-        lasts: Duration,
+        duration: Duration,
         limit: u32,
     ) -> Result<f64> {
         let (first, end) = (self.sent, (self.sent + limit).min(self.events.count));
@@ -133,7 +133,7 @@ impl Provider {
             let (provider, next) = (self.clone(), Arc::clone(&next));
             senders.spawn(async move {
                 let mut connection = connect(provider.address).await?;
-                while began.elapsed() < lasts {
+                while began.elapsed() < duration {
                     let number = next.fetch_add(1, Relaxed);
                     if number >= end {
                         break;
@@ -152,11 +152,11 @@ impl Provider {
     }
 
     /// Sends events at a fixed rate, and returns the latencies of the responses.
-    pub async fn open_loop(&mut self, rate: u32, lasts: Duration) -> Result<Latencies> {
+    pub async fn open_loop(&mut self, rate: u32, duration: Duration) -> Result<Latencies> {
         let pace = Pace {
             address: self.address,
             rate,
-            lasts,
+            duration,
             connections: OPEN_CONNECTIONS,
             accepted: self.accepted,
         };

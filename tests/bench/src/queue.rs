@@ -25,8 +25,8 @@ use crate::provider::{BODY_LENGTH, text};
 
 pub type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
-const TURN: u32 = 1_000;
-const TURNS: u32 = 15;
+const ROUND_EVENTS: u32 = 1_000;
+const ROUNDS: u32 = 15;
 const SENDERS: u32 = 256;
 const CONFIG: &str = "server.listen = '127.0.0.1:0'\nadmin.listen = '127.0.0.1:0'\nplugins.directory = '.'\n\
     queue.listen = { address = '127.0.0.1:0', access_keys.ladder = 'env:SECRET' }\n";
@@ -135,16 +135,16 @@ impl Queue {
 
     /// Returns an error unless every message has been deleted.
     pub async fn expect_empty(&self) -> Result<()> {
-        let asked = self.sqs.get_queue_attributes().queue_url(&self.url);
+        let request = self.sqs.get_queue_attributes().queue_url(&self.url);
         let names = [
             "ApproximateNumberOfMessages",
             "ApproximateNumberOfMessagesNotVisible",
         ];
-        let told = asked
+        let reported = request
             .set_attribute_names(Some(names.map(Into::into).into()))
             .send()
             .await?;
-        match told.attributes.ok_or("no attributes")? {
+        match reported.attributes.ok_or("no attributes")? {
             counts if counts.values().all(|count| count == "0") => Ok(()),
             counts => Err(format!("messages are left: {counts:?}").into()),
         }
@@ -180,26 +180,28 @@ async fn consume_ten(sqs: &Client) -> Result<()> {
 #[tokio::main]
 pub async fn measure(program: &str, depth: u32) -> Result<()> {
     eprintln!("filling a queue with {depth} messages");
-    let deep = Queue::start(program, depth + 2 * TURNS * TURN, u32::MAX).await?;
+    let deep = Queue::start(program, depth + 2 * ROUNDS * ROUND_EVENTS, u32::MAX).await?;
     println!(
         "{depth} messages: a start of {:.1?}, {}\n",
         deep.start,
         deep.sizes()?
     );
-    println!("| clients | messages/s from {TURN} | from {depth} | ratio |\n|---|---|---|---|");
+    println!(
+        "| clients | messages/s from {ROUND_EVENTS} | from {depth} | ratio |\n|---|---|---|---|"
+    );
     for clients in [1, 8] {
         let (mut of_shallow, mut of_deep) = (Vec::new(), Vec::new());
-        for _ in 0..TURNS {
+        for _ in 0..ROUNDS {
             of_shallow.push(
-                Queue::start(program, TURN, TURN)
+                Queue::start(program, ROUND_EVENTS, ROUND_EVENTS)
                     .await?
-                    .consume(TURN, clients)
+                    .consume(ROUND_EVENTS, clients)
                     .await?,
             );
-            of_deep.push(deep.consume(TURN, clients).await?);
+            of_deep.push(deep.consume(ROUND_EVENTS, clients).await?);
         }
-        let [shallow, deep] =
-            [of_shallow, of_deep].map(|times| f64::from(TURN) / crate::median(times).as_secs_f64());
+        let [shallow, deep] = [of_shallow, of_deep]
+            .map(|times| f64::from(ROUND_EVENTS) / crate::median(times).as_secs_f64());
         println!(
             "| {clients} | {shallow:.0} | {deep:.0} | {:.2} |",
             deep / shallow

@@ -23,8 +23,8 @@ use crate::decision::SECRET;
 use crate::program::Program;
 use crate::queue::{Queue, Result};
 
-const TURN: u32 = 10_000;
-const TURNS: u32 = 7;
+const ROUND_EVENTS: u32 = 10_000;
+const ROUNDS: u32 = 7;
 
 /// A worker process, with a destination that runs in the benchmark process.
 pub struct Worker {
@@ -34,29 +34,29 @@ pub struct Worker {
 }
 
 /// A function that decides from the request headers whether the destination accepts an event.
-pub trait Judge: Fn(&http::HeaderMap) -> bool + Clone + Send + 'static {}
-impl<F: Fn(&http::HeaderMap) -> bool + Clone + Send + 'static> Judge for F {}
+pub trait AcceptRule: Fn(&http::HeaderMap) -> bool + Clone + Send + 'static {}
+impl<F: Fn(&http::HeaderMap) -> bool + Clone + Send + 'static> AcceptRule for F {}
 
 pub async fn destination(
     listener: TcpListener,
     calls: Arc<Semaphore>,
-    takes: Duration,
-    judge: impl Judge,
+    latency: Duration,
+    accepts: impl AcceptRule,
 ) {
     while let Ok((stream, _)) = listener.accept().await {
-        let (calls, judge) = (Arc::clone(&calls), judge.clone());
+        let (calls, accepts) = (Arc::clone(&calls), accepts.clone());
         let service = service_fn(move |request: http::Request<hyper::body::Incoming>| {
-            let (calls, mut answer) = (Arc::clone(&calls), http::Response::new(String::new()));
-            if !judge(request.headers()) {
-                *answer.status_mut() = http::StatusCode::UNPROCESSABLE_ENTITY;
+            let (calls, mut response) = (Arc::clone(&calls), http::Response::new(String::new()));
+            if !accepts(request.headers()) {
+                *response.status_mut() = http::StatusCode::UNPROCESSABLE_ENTITY;
             }
             async move {
                 let _ = request.collect().await;
-                if !takes.is_zero() {
-                    sleep(takes).await;
+                if !latency.is_zero() {
+                    sleep(latency).await;
                 }
                 calls.add_permits(1);
-                Ok::<_, Infallible>(answer)
+                Ok::<_, Infallible>(response)
             }
         });
         tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(stream), service));
@@ -67,16 +67,16 @@ impl Worker {
     pub async fn start(
         program: &str,
         queue: &Queue,
-        takes: Duration,
+        latency: Duration,
         more: &str,
-        judge: impl Judge,
+        accepts: impl AcceptRule,
     ) -> Result<Self> {
         let (listener, calls) = (
             TcpListener::bind("127.0.0.1:0").await?,
             Arc::new(Semaphore::new(0)),
         );
         let to = listener.local_addr()?;
-        tokio::spawn(destination(listener, Arc::clone(&calls), takes, judge));
+        tokio::spawn(destination(listener, Arc::clone(&calls), latency, accepts));
         let more = format!(
             "destinations.a.url = 'http://{to}'\ndestinations.a.allow_private = true\n\
              destinations.a.secrets = ['env:SECRET']\n{more}"
@@ -131,7 +131,7 @@ impl Worker {
 
 /// A method of draining a queue that the benchmark measures.
 #[derive(Debug, Clone, Copy)]
-enum Way<'a> {
+enum Method<'a> {
     /// This many SDK clients, each of which receives 10 messages and deletes them in one call.
     Loop(u32),
     /// The consumer library with a handler that does nothing.
@@ -140,10 +140,10 @@ enum Way<'a> {
     Program(&'a str),
 }
 
-impl Way<'_> {
+impl Method<'_> {
     async fn empty(self, queue: &Queue) -> Result<Duration> {
         match self {
-            Self::Loop(clients) => queue.consume(TURN, clients).await,
+            Self::Loop(clients) => queue.consume(ROUND_EVENTS, clients).await,
             Self::Library => {
                 let mut consumer = Consumer::new(&queue.url);
                 consumer.key = Some(AccessKey {
@@ -152,7 +152,7 @@ impl Way<'_> {
                 });
                 consumer.parking = ParkingSettings::File(queue.directory.path().join("parking"));
                 let (calls, began) = (Arc::new(Semaphore::new(0)), Instant::now());
-                let all = Arc::clone(&calls).acquire_many_owned(TURN);
+                let all = Arc::clone(&calls).acquire_many_owned(ROUND_EVENTS);
                 let handler = move |_| {
                     calls.add_permits(1);
                     async { Ok(()) }
@@ -167,7 +167,7 @@ impl Way<'_> {
                     Worker::start(program, queue, Duration::ZERO, "", |_| true).await?,
                     Instant::now(),
                 );
-                worker.called(TURN).await?;
+                worker.called(ROUND_EVENTS).await?;
                 worker.idle().await?;
                 Ok(began.elapsed())
             }
@@ -178,22 +178,22 @@ impl Way<'_> {
 /// Drains a new queue with each method in alternating rounds, and prints the medians.
 #[tokio::main]
 pub async fn speed(gateway: &str, workers: &[&str]) -> Result<()> {
-    let mut ways = vec![Way::Loop(1), Way::Loop(8), Way::Library];
-    ways.extend(workers.iter().copied().map(Way::Program));
+    let mut ways = vec![Method::Loop(1), Method::Loop(8), Method::Library];
+    ways.extend(workers.iter().copied().map(Method::Program));
     println!("| keys | way | events/s | of Loop(1) | of Loop(8) |\n|---|---|---|---|---|");
-    for keys in [TURN, 100] {
+    for keys in [ROUND_EVENTS, 100] {
         let mut times = vec![Vec::new(); ways.len()];
-        for turn in 1..=TURNS {
-            eprintln!("turn {turn} of {TURNS}");
+        for turn in 1..=ROUNDS {
+            eprintln!("turn {turn} of {ROUNDS}");
             for (way, times) in ways.iter().zip(&mut times) {
-                let queue = Queue::start(gateway, TURN, keys).await?;
+                let queue = Queue::start(gateway, ROUND_EVENTS, keys).await?;
                 times.push(way.empty(&queue).await?);
                 queue.expect_empty().await?;
             }
         }
         let rates = times
             .into_iter()
-            .map(|times| f64::from(TURN) / crate::median(times).as_secs_f64());
+            .map(|times| f64::from(ROUND_EVENTS) / crate::median(times).as_secs_f64());
         let rates: Vec<_> = rates.collect();
         for (way, rate) in ways.iter().zip(&rates) {
             println!(
@@ -216,12 +216,12 @@ pub async fn backlog(gateway: &str, program: &str, depth: u32) -> Result<()> {
     println!("| effects | MiB | held | receipts lost |\n|---|---|---|---|");
     for tenth in 1..=10 {
         worker.called(depth / 10).await?;
-        let (held, lost) = (
+        let (in_flight, lost) = (
             worker.metric("in_flight").await?,
             worker.metric("receipts_lost_total").await?,
         );
         println!(
-            "| {} | {} | {held} | {lost} |",
+            "| {} | {} | {in_flight} | {lost} |",
             depth / 10 * tenth,
             worker.program.memory()?
         );

@@ -8,7 +8,7 @@ use tokio::process::Command;
 use super::Gateway;
 use crate::admin;
 use crate::poll::until;
-use crate::provider::{Answer, Connection, Signed};
+use crate::provider::{Connection, Response, Signed};
 
 impl Gateway {
     /// Like [`Self::start`], for a gateway that must start.
@@ -30,7 +30,7 @@ impl Gateway {
     }
 
     /// Sends a webhook on a new connection.
-    pub async fn send(&self, request: &Signed) -> Answer {
+    pub async fn send(&self, request: &Signed) -> Response {
         Connection::to(self.ingress).send(request).await
     }
 

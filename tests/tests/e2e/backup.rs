@@ -13,12 +13,12 @@ use hookgate_tests::files;
 use hookgate_tests::gateway::{self, Gateway, provider_id};
 use hookgate_tests::http_server::MockServer;
 use hookgate_tests::poll::until;
-use hookgate_tests::provider::{Answer, Connection};
+use hookgate_tests::provider::{Connection, Response};
 use hookgate_tests::site::Site;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::world;
+use crate::setup;
 
 const SECRET: &str = "the secret of the backup tests";
 const TOKEN: &str = "0123456789abcdef0123456789abcdef";
@@ -43,18 +43,18 @@ impl Machine {
             }
         });
         let application = application.await.expect("a destination");
-        let head = world::head().replace(
+        let head = setup::head().replace(
             "[admin]\nlisten = \"127.0.0.1:0\"\n",
-            &format!("[admin]\nlisten = \"127.0.0.1:{}\"\n{admin}", world::port()),
+            &format!("[admin]\nlisten = \"127.0.0.1:{}\"\n{admin}", setup::port()),
         );
         let config = format!(
             "{head}{}\n[tenants.acme.destinations.app]\nurl = \"http://{}/\"\nallow_private = true\n\n\
              [[tenants.acme.routes]]\nto = [\"app\"]\n",
-            world::orders("acme", "orders", "ORDERS_SECRET"),
+            setup::orders("acme", "orders", "ORDERS_SECRET"),
             application.address
         );
 
-        let directory = world::configured(&config);
+        let directory = setup::configured(&config);
         Self {
             site: Site::for_gateway(directory, &ENVIRONMENT),
             application,
@@ -91,11 +91,11 @@ impl Machine {
     }
 }
 
-async fn send(gateway: &Gateway, id: &str, customer: &str) -> Answer {
-    let signed = world::order("acme/orders", SECRET, id, customer, &"x".repeat(4000));
-    let answer = gateway.send(&signed).await;
-    assert!(answer.is_promise(), "{answer:?}");
-    answer
+async fn send(gateway: &Gateway, id: &str, customer: &str) -> Response {
+    let signed = setup::order("acme/orders", SECRET, id, customer, &"x".repeat(4000));
+    let response = gateway.send(&signed).await;
+    assert!(response.is_success(), "{response:?}");
+    response
 }
 
 async fn until_two_are_parked(gateway: &Gateway) {
@@ -208,7 +208,7 @@ async fn a_directory_that_is_not_empty_is_rejected_and_left_as_it_is() {
 }
 
 #[tokio::test]
-async fn without_embedded_data_the_command_says_so_and_creates_nothing() {
+async fn without_embedded_data_the_command_explains_and_creates_nothing() {
     let machine = Machine::new("").await;
     let output = machine.backup(&["copy"], 1).await;
     assert_contains(&output, "there is no embedded data");
@@ -231,7 +231,7 @@ async fn a_backup_needs_the_admin_token() {
 }
 
 #[tokio::test]
-async fn a_parking_file_that_another_process_holds_is_never_left_out() {
+async fn a_parking_file_locked_by_another_process_is_never_skipped() {
     let machine = Machine::new("").await;
     let stopped = machine.site.serve().await.terminate().await;
     assert!(stopped.expect("an exit").success());
@@ -243,16 +243,16 @@ async fn a_parking_file_that_another_process_holds_is_never_left_out() {
     let output = machine.backup(&["unlocked"], 0).await;
     assert_contains(&output, "0 waiting or parked events");
 
-    let _held = redb::Database::open(machine.path("parking/parking.redb")).expect("the file");
+    let _guard = redb::Database::open(machine.path("parking/parking.redb")).expect("the file");
     let output = machine.backup(&["copy"], 1).await;
     assert_contains(&output, "is open in another process");
     until("the abandoned backup has ended", async || {
-        let mut ended = 0;
+        let mut exit = 0;
         for result in ["sent", "failed"] {
             let name = format!("hookgate_backups_total{{result=\"{result}\"}}");
-            ended += gateway.metric(&name).await.unwrap_or(0);
+            exit += gateway.metric(&name).await.unwrap_or(0);
         }
-        ended == 2
+        exit == 2
     })
     .await;
     let admin = gateway.admin.to_string();

@@ -7,7 +7,7 @@ use hookgate_tests::poll::until;
 use hookgate_tests::provider::{Connection, Signed};
 use hookgate_tests::site::Site;
 
-use crate::world;
+use crate::setup;
 
 const KEY: &str = "a-key-of-more-than-16-bytes";
 const FORM: (&str, &str) = ("Content-Type", "multipart/form-data; boundary=x");
@@ -15,31 +15,31 @@ const GZIP: (&str, &str) = ("Content-Encoding", "gzip");
 const BROTLI: (&str, &str) = ("Content-Encoding", "br");
 
 /// A rejection's status code, its response body, and its reason label in the metrics.
-type Refusal = (u16, &'static str, &'static str);
-const MALFORMED: Refusal = (400, "malformed delivery", "malformed");
-const UNSIGNED: Refusal = (401, "signature missing", "missing-signature");
-const TOO_LARGE: Refusal = (413, "too large", "too-costly");
+type Rejection = (u16, &'static str, &'static str);
+const MALFORMED: Rejection = (400, "malformed delivery", "malformed");
+const UNSIGNED: Rejection = (401, "signature missing", "missing-signature");
+const TOO_LARGE: Rejection = (413, "too large", "too-costly");
 
 fn site(plugin: &str, lines: &str) -> Site {
-    let site = Site::new(&world::head());
+    let site = Site::new(&setup::head());
     site.source("s", plugin, &[("secret", KEY.as_bytes())], lines)
 }
 
 /// Sends a body to a new gateway. Asserts that the gateway rejects it as expected, logs the given text, and stays
 /// within a memory limit.
-async fn refuses(
+async fn assert_rejected(
     plugin: &str,
     headers: &[(&str, &str)],
     body: Vec<u8>,
-    refusal: Refusal,
+    rejection: Rejection,
     logged: &str,
 ) {
-    let (site, (status, text, reason)) = (site(plugin, ""), refusal);
+    let (site, (status, text, reason)) = (site(plugin, ""), rejection);
     let gateway = site.serve().await;
     let before = gateway.peak_memory().unwrap();
-    let answer = gateway.send(&Signed::post("acme/s", headers, body)).await;
+    let response = gateway.send(&Signed::post("acme/s", headers, body)).await;
     assert_eq!(
-        (answer.status, answer.body),
+        (response.status, response.body),
         (status, format!(r#"{{"error":"{text}"}}"#).into()),
         "{plugin}"
     );
@@ -88,7 +88,7 @@ fn brotli_bomb(window: (u32, u32), distance_bits: u32) -> Vec<u8> {
 
 #[tokio::test]
 async fn a_form_that_ends_early_is_malformed() {
-    refuses(
+    assert_rejected(
         "mailgun",
         &[FORM],
         part("1").into(),
@@ -102,7 +102,7 @@ async fn a_form_that_ends_early_is_malformed() {
 async fn ten_thousand_parts_are_too_many() {
     for plugin in ["mailgun", "dropbox-sign"] {
         let body = part("1").repeat(10_000) + "--x--";
-        refuses(
+        assert_rejected(
             plugin,
             &[FORM],
             body.into(),
@@ -120,7 +120,7 @@ async fn ten_thousand_nested_parts_are_one_field() {
     let closes = (1..=10_000).rev().map(|n| format!("\r\n--y{n}z--"));
     let nested: String = opens.chain(closes).collect();
     let body = format!("--x\r\nContent-Disposition: form-data; name=a\r\n{nested}\r\n--x--");
-    refuses(
+    assert_rejected(
         "mailgun",
         &[FORM],
         body.into(),
@@ -133,7 +133,7 @@ async fn ten_thousand_nested_parts_are_one_field() {
 #[tokio::test]
 async fn a_bomb_in_gzip_is_read_up_to_its_bound() {
     let bomb = gzip(&vec![b' '; 1 << 20]).repeat(256);
-    refuses(
+    assert_rejected(
         "scrapfly",
         &[GZIP],
         bomb.clone(),
@@ -142,7 +142,7 @@ async fn a_bomb_in_gzip_is_read_up_to_its_bound() {
     )
     .await;
     // GitHub signs the compressed bytes, so the request could still be genuine and its signature is checked.
-    refuses("github", &[GZIP], bomb, UNSIGNED, "the body is not decoded").await;
+    assert_rejected("github", &[GZIP], bomb, UNSIGNED, "the body is not decoded").await;
 }
 
 #[tokio::test]
@@ -151,7 +151,7 @@ async fn a_bomb_in_brotli_fills_no_window_of_its_senders_choice() {
         brotli_bomb((15, 4), 6),
         brotli_bomb((0x11 | 30 << 8, 14), 8),
     );
-    refuses(
+    assert_rejected(
         "scrapfly",
         &[BROTLI],
         of_16_mib,
@@ -159,7 +159,7 @@ async fn a_bomb_in_brotli_fills_no_window_of_its_senders_choice() {
         "more than 65536 bytes",
     )
     .await;
-    refuses(
+    assert_rejected(
         "github",
         &[BROTLI],
         of_1_gib,
@@ -171,7 +171,7 @@ async fn a_bomb_in_brotli_fills_no_window_of_its_senders_choice() {
 
 #[tokio::test]
 async fn encodings_that_contradict_each_other_or_the_body_are_malformed() {
-    refuses(
+    assert_rejected(
         "scrapfly",
         &[GZIP, BROTLI],
         gzip(b"{}"),
@@ -179,7 +179,7 @@ async fn encodings_that_contradict_each_other_or_the_body_are_malformed() {
         "not exactly one of gzip",
     )
     .await;
-    refuses(
+    assert_rejected(
         "scrapfly",
         &[GZIP],
         b"{}".into(),

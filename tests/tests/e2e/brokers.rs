@@ -11,8 +11,8 @@ use hookgate_tests::poll::until;
 use hookgate_tests::provider::Connection;
 use serde_json::{Value, json};
 
-use crate::remote::site::stand_in;
-use crate::world;
+use crate::remote::site::emulator;
+use crate::setup;
 
 const SECRET: &str = "a secret of the provider";
 const ENVIRONMENT: [(&str, &str); 2] = [("SECRET", SECRET), ("KAFKA_PASSWORD", PASSWORD)];
@@ -20,15 +20,15 @@ const ENVIRONMENT: [(&str, &str); 2] = [("SECRET", SECRET), ("KAFKA_PASSWORD", P
 fn site(sections: &str) -> tempfile::TempDir {
     let config = format!(
         "{}{}[retry]\nattempts = 2\nfirst = '10ms'\nmost = '50ms'\n{sections}",
-        world::head(),
-        world::orders("acme", "orders", "SECRET")
+        setup::head(),
+        setup::orders("acme", "orders", "SECRET")
     );
-    world::configured(&config)
+    setup::configured(&config)
 }
 
 /// Sends an order whose ordering key is the first letter of its id.
 async fn send(gateway: &Gateway, id: &str, note: &str) {
-    let order = world::order("acme/orders", SECRET, id, &id[..1], note);
+    let order = setup::order("acme/orders", SECRET, id, &id[..1], note);
     gateway.assert_status(&order, 202).await;
 }
 
@@ -137,14 +137,14 @@ async fn sqs(account: &str, operation: &str, body: Value) -> Value {
         "content-type: application/x-amz-json-1.0",
     ])
     .args(["-H", &format!("x-amz-target: AmazonSQS.{operation}")])
-    .args(["-d", &body.to_string(), &stand_in().endpoint()]);
+    .args(["-d", &body.to_string(), &emulator().endpoint()]);
     serde_json::from_str(&cli::expect(&mut curl, 0).await.stdout).unwrap()
 }
 
 #[tokio::test]
 async fn two_destinations_wait_for_a_missing_queue_and_each_sends_its_own_message() {
     let account = Aws::account();
-    let url = format!("{}/{account}/ledger.fifo", stand_in().endpoint());
+    let url = format!("{}/{account}/ledger.fifo", emulator().endpoint());
     let keys = format!("queue = '{url}'\nbreaker_rest = '50ms'\n");
     let site = site(&format!(
         "[[routes]]\nto = ['one', 'two']\n[destinations.one]\n{keys}[destinations.two]\n{keys}"

@@ -9,7 +9,7 @@ use hookgate_tests::sign;
 use tempfile::TempDir;
 use tokio::time::timeout;
 
-use crate::world::{self, SECRET};
+use crate::setup::{self, SECRET};
 
 /// A gateway with the source `acme/github`.
 struct GithubGateway {
@@ -19,9 +19,9 @@ struct GithubGateway {
 
 impl GithubGateway {
     async fn start() -> Self {
-        let config = world::head() + &world::github("acme", "SECRET");
-        let directory = world::configured(&config);
-        let gateway = world::serve(directory.path()).await;
+        let config = setup::head() + &setup::github("acme", "SECRET");
+        let directory = setup::configured(&config);
+        let gateway = setup::serve(directory.path()).await;
         // The command reads the admin listener's port from its configuration.
         let admin = format!("[admin]\nlisten = \"{}\"", gateway.admin);
         let config = config.replace("[admin]\nlisten = \"127.0.0.1:0\"", &admin);
@@ -31,8 +31,8 @@ impl GithubGateway {
 
     async fn accept(&self, id: &str, body: &str) {
         let delivery = sign::github("acme/github", SECRET, id, body);
-        let answer = self.gateway.send(&delivery).await;
-        assert_eq!(answer.status, 202, "{id}");
+        let response = self.gateway.send(&delivery).await;
+        assert_eq!(response.status, 202, "{id}");
     }
 
     /// Returns the exit code, standard output and standard error of a `claims` subcommand.

@@ -15,10 +15,10 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use crate::world::{self, SECRET};
+use crate::setup::{self, SECRET};
 
 /// A gateway with the sources `acme/orders` and `acme/refunds`.
-struct CommandShop {
+struct Fixture {
     directory: TempDir,
     gateway: Gateway,
 }
@@ -27,12 +27,12 @@ async fn output(mut command: Command) -> cli::CommandOutput {
     cli::run_within(DEADLINE, &mut command).await
 }
 
-impl CommandShop {
+impl Fixture {
     async fn open(head: &str) -> Self {
-        let sources = ["orders", "refunds"].map(|name| world::orders("acme", name, "SECRET"));
+        let sources = ["orders", "refunds"].map(|name| setup::orders("acme", name, "SECRET"));
         let config = head.to_owned() + &sources.concat();
-        let directory = world::configured(&config);
-        let gateway = world::serve(directory.path()).await;
+        let directory = setup::configured(&config);
+        let gateway = setup::serve(directory.path()).await;
         Self { directory, gateway }
     }
 
@@ -40,7 +40,7 @@ impl CommandShop {
         let mut connection = Connection::to(self.gateway.ingress);
         for id in ids {
             let source = format!("acme/{source}");
-            let order = world::order(&source, SECRET, &format!("o-{id}"), "c-1", "");
+            let order = setup::order(&source, SECRET, &format!("o-{id}"), "c-1", "");
             connection.assert_status(&order, 202).await;
         }
     }
@@ -53,27 +53,27 @@ impl CommandShop {
         command
     }
 
-    async fn ask(&self, arguments: &[&str]) -> cli::CommandOutput {
+    async fn run(&self, arguments: &[&str]) -> cli::CommandOutput {
         output(self.command(arguments)).await
     }
 
     async fn json(&self, arguments: &[&str]) -> Value {
-        let said = self.ask(&[arguments, &["--json"]].concat()).await;
-        assert_eq!(said.code, Some(0), "{}", said.stderr);
-        serde_json::from_str(&said.stdout)
-            .unwrap_or_else(|error| panic!("{error}: {}", said.stdout))
+        let output = self.run(&[arguments, &["--json"]].concat()).await;
+        assert_eq!(output.code, Some(0), "{}", output.stderr);
+        serde_json::from_str(&output.stdout)
+            .unwrap_or_else(|error| panic!("{error}: {}", output.stdout))
     }
 }
 
 #[tokio::test]
-async fn events_are_counted_filtered_and_told_to_scripts() {
-    let shop = CommandShop::open(&world::head()).await;
+async fn events_are_counted_filtered_and_printed_as_json() {
+    let shop = Fixture::open(&setup::head()).await;
     shop.deliver("orders", 0..103).await;
     shop.deliver("refunds", 0..2).await;
     let last = async |arguments: &[&str]| {
-        let said = shop.ask(&[&["events", "list"], arguments].concat()).await;
-        assert_eq!(said.code, Some(0), "{}", said.stderr);
-        let lines: Vec<_> = said.stdout.lines().map(str::to_owned).collect();
+        let output = shop.run(&[&["events", "list"], arguments].concat()).await;
+        assert_eq!(output.code, Some(0), "{}", output.stderr);
+        let lines: Vec<_> = output.stdout.lines().map(str::to_owned).collect();
         (lines.len() - 2, lines.last().cloned().unwrap_or_default())
     };
     let more = "100 events, of 105 in the queue; to see more, use `--after 100`";
@@ -92,20 +92,20 @@ async fn events_are_counted_filtered_and_told_to_scripts() {
     );
     let none = (0, "0 events match, of 105 in the queue".into());
     assert_eq!(last(&["--type", "no-such-type"]).await, none);
-    let told = shop.json(&["events", "list", "--id", "o-1"]).await;
-    let sources: Vec<_> = told["events"].as_array().unwrap().iter().collect();
+    let reported = shop.json(&["events", "list", "--id", "o-1"]).await;
+    let sources: Vec<_> = reported["events"].as_array().unwrap().iter().collect();
     let source = |event: &&Value| event["attributes"]["ce-source"].clone();
     let sources: Vec<_> = sources.iter().map(source).collect();
     assert_eq!(sources, ["/acme/orders", "/acme/refunds"]);
     assert_eq!(
-        (&told["total"], &told["more"]),
+        (&reported["total"], &reported["more"]),
         (&105.into(), &false.into())
     );
 }
 
 #[tokio::test]
-async fn tail_goes_on_after_it_has_caught_up_until_nobody_reads() {
-    let shop = CommandShop::open(&world::head()).await;
+async fn tail_continues_after_it_has_caught_up_until_nobody_reads() {
+    let shop = Fixture::open(&setup::head()).await;
     shop.deliver("orders", [1]).await;
     let mut command = shop.command(&["events", "tail", "--source", "acme/orders", "--json"]);
     command.stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -125,10 +125,10 @@ async fn tail_goes_on_after_it_has_caught_up_until_nobody_reads() {
     shop.deliver("orders", [4]).await;
     let status = timeout(DEADLINE, tail.wait()).await.expect("it ends");
     assert_eq!(status.unwrap().code(), Some(0));
-    let mut said = String::new();
+    let mut output = String::new();
     let mut err = tail.stderr.take().unwrap();
-    err.read_to_string(&mut said).await.unwrap();
-    assert_eq!(said, "");
+    err.read_to_string(&mut output).await.unwrap();
+    assert_eq!(output, "");
 }
 
 /// Runs a command whose standard output is a closed pipe. Returns its exit code and standard error.
@@ -139,13 +139,13 @@ async fn unread(mut command: Command) -> (Option<i32>, String) {
     let child = command.spawn().expect("it runs");
     let output = timeout(DEADLINE, child.wait_with_output()).await;
     let output = output.expect("it ends").expect("it ran");
-    let said = String::from_utf8(output.stderr).expect("text");
-    (output.status.code(), said)
+    let printed = String::from_utf8(output.stderr).expect("text");
+    (output.status.code(), printed)
 }
 
 #[tokio::test]
 async fn a_reader_that_leaves_is_no_error_and_changes_no_exit_code() {
-    let shop = CommandShop::open(&world::head()).await;
+    let shop = Fixture::open(&setup::head()).await;
     shop.deliver("orders", [1]).await;
     let quiet = (Some(0), String::new());
     for arguments in [["events", "list"], ["events", "tail"]] {
@@ -162,36 +162,36 @@ async fn a_reader_that_leaves_is_no_error_and_changes_no_exit_code() {
     };
     assert_eq!(unread(of(&["providers"])).await, quiet);
     // The secret is not set, so `check` must still exit with an error even though its output is closed.
-    let (code, said) = unread(of(&["check", "--offline"])).await;
-    assert_eq!((code, said.as_str()), (Some(78), ""));
+    let (code, output) = unread(of(&["check", "--offline"])).await;
+    assert_eq!((code, output.as_str()), (Some(78), ""));
 }
 
 #[tokio::test]
-async fn providers_are_told_to_scripts() {
-    let directory = world::configured(&world::head());
+async fn providers_are_printed_as_json() {
+    let directory = setup::configured(&setup::head());
     std::fs::write(directory.path().join("plugins/none.json"), "{}").unwrap();
     let mut command = gateway::command(directory.path());
     command.args(["providers", "--json"]).env_remove("RUST_LOG");
-    let said = output(command).await;
-    assert_eq!(said.code, Some(0), "{}", said.stderr);
-    let told: Value = serde_json::from_str(&said.stdout).unwrap();
-    let all = told["providers"].as_array().unwrap();
+    let printed = output(command).await;
+    assert_eq!(printed.code, Some(0), "{}", printed.stderr);
+    let reported: Value = serde_json::from_str(&printed.stdout).unwrap();
+    let all = reported["providers"].as_array().unwrap();
     assert_eq!(all.len(), hookgate::providers::shipped::all().count());
     let own: Vec<_> = all.iter().filter(|one| !one["file"].is_null()).collect();
     assert_eq!(own.len(), 2, "{own:?}");
     assert_eq!(own[0]["name"], "github");
     assert_eq!(own[0]["file"], "plugins/github.wasm");
     assert_eq!(own[0]["secrets"][0], "secret");
-    let refused = told["refused"][0].as_str().unwrap();
+    let rejected = reported["refused"][0].as_str().unwrap();
     assert!(
-        refused.starts_with("cannot load the plugin ") && refused.contains("none.json: "),
-        "{refused}"
+        rejected.starts_with("cannot load the plugin ") && rejected.contains("none.json: "),
+        "{rejected}"
     );
 }
 
 #[tokio::test]
-async fn providers_are_listed_with_evidence_retries_identity_and_what_is_not_signed() {
-    let directory = world::configured(&world::head());
+async fn providers_are_listed_with_evidence_retries_identity_and_unsigned_parts() {
+    let directory = setup::configured(&setup::head());
     let own = r#"{"v":1,"name":"klarna","version":"1","of":"token","max_attempts":2,"options":{"token":"query:t"}}"#;
     std::fs::write(directory.path().join("plugins/own.json"), own).unwrap();
     let mut command = gateway::command(directory.path());
@@ -222,78 +222,82 @@ async fn providers_are_listed_with_evidence_retries_identity_and_what_is_not_sig
 
 #[tokio::test]
 async fn an_experimental_provider_loads_and_is_warned_of() {
-    let site = hookgate_tests::site::Site::new(&world::head());
+    let site = hookgate_tests::site::Site::new(&setup::head());
     let site = site.source("cases", "clio", &[("secret", SECRET.as_bytes())], "");
-    let (passes, said) = site.check().await;
+    let (passes, output) = site.check().await;
     let warning = "`clio` is experimental: its scheme could not be confirmed";
-    assert!(passes && said.contains(warning), "{said}");
+    assert!(passes && output.contains(warning), "{output}");
 }
 
 #[tokio::test]
-async fn times_that_were_taken_before_a_providers_retries_were_known_are_only_warned_of() {
+async fn previously_valid_durations_that_conflict_with_provider_retries_only_warn() {
     let redelivery = "redelivery = 'forward'\nredelivery_after = '1h'";
-    for (plugin, lines, is_taken) in [
+    for (plugin, lines, is_accepted) in [
         ("veriff", "claim_ttl = '2days'", true),
         ("veriff", redelivery, true),
         ("veriff", "claim_ttl = '1m'", false),
         ("stripe", "claim_ttl = '2days'", false),
         ("stripe", redelivery, false),
     ] {
-        let site = hookgate_tests::site::Site::new(&world::head());
+        let site = hookgate_tests::site::Site::new(&setup::head());
         let site = site.source("s", plugin, &[("secret", SECRET.as_bytes())], lines);
-        let (passes, said) = site.check().await;
+        let (passes, output) = site.check().await;
         assert!(
-            passes == is_taken && said.contains("retries"),
-            "{plugin}, {lines}: {said}"
+            passes == is_accepted && output.contains("retries"),
+            "{plugin}, {lines}: {output}"
         );
     }
 }
 
 #[tokio::test]
 async fn a_malformed_key_is_no_event_that_nothing_is_known_of() {
-    let config = world::head() + &world::orders("acme", "orders", "SECRET");
-    let directory = world::configured(&config);
+    let config = setup::head() + &setup::orders("acme", "orders", "SECRET");
+    let directory = setup::configured(&config);
     for key in ["acme", "acme.orders", "~short"] {
         let mut command = gateway::command(directory.path());
         command.args(["claims", "show", key]).env("SECRET", SECRET);
-        let said = output(command).await;
+        let printed = output(command).await;
         let begin = format!("error: `{key}` is neither TENANT/SOURCE/ID nor a claim's key");
-        assert!(said.stderr.starts_with(&begin), "{key}: {}", said.stderr);
-        assert_eq!(said.code, Some(1));
+        assert!(
+            printed.stderr.starts_with(&begin),
+            "{key}: {}",
+            printed.stderr
+        );
+        assert_eq!(printed.code, Some(1));
     }
 }
 
 #[tokio::test]
-async fn health_tells_of_refused_changes_and_unavailable_sources() {
-    let config = world::head()
-        + &world::orders("acme", "orders", "SECRET")
-        + &world::orders("acme", "unset", "NO_SUCH_VARIABLE");
-    let directory = world::configured(&config);
+async fn health_reports_rejected_changes_and_unavailable_sources() {
+    let config = setup::head()
+        + &setup::orders("acme", "orders", "SECRET")
+        + &setup::orders("acme", "unset", "NO_SUCH_VARIABLE");
+    let directory = setup::configured(&config);
     let gateway = Gateway::start(directory.path(), &[("SECRET", SECRET)]).await;
-    let shop = CommandShop {
+    let shop = Fixture {
         gateway: gateway.unwrap_or_else(|error| panic!("no start: {error}")),
         directory,
     };
-    let said = shop.ask(&["health"]).await;
-    assert_eq!((said.code, said.stdout.as_str()), (Some(0), "ready\n"));
+    let output = shop.run(&["health"]).await;
+    assert_eq!((output.code, output.stdout.as_str()), (Some(0), "ready\n"));
     let unavailable = "warning: the source acme/unset is unavailable: ";
-    assert!(said.stderr.starts_with(unavailable), "{}", said.stderr);
-    assert_contains(&said.stderr, "NO_SUCH_VARIABLE");
+    assert!(output.stderr.starts_with(unavailable), "{}", output.stderr);
+    assert_contains(&output.stderr, "NO_SUCH_VARIABLE");
     let file = shop.directory.path().join("hookgate.toml");
     std::fs::write(&file, config.replace("[server]", "[serber]")).unwrap();
     until("the change is refused", async || {
-        let told = shop.json(&["health"]).await;
-        told["refused_change"].is_string()
+        let reported = shop.json(&["health"]).await;
+        reported["refused_change"].is_string()
     })
     .await;
-    let said = shop.ask(&["health"]).await;
-    assert_eq!((said.code, said.stdout.as_str()), (Some(0), "ready\n"));
-    let refused = "warning: the gateway rejected a change to its files and is still using the previous configuration:\n";
-    assert!(said.stderr.starts_with(refused), "{}", said.stderr);
-    assert_contains(&said.stderr, "serber: unknown key");
-    let told = shop.json(&["health"]).await;
-    assert_eq!(told["ready"], true);
-    assert_eq!(told["unavailable_sources"][0]["source"], "unset");
+    let output = shop.run(&["health"]).await;
+    assert_eq!((output.code, output.stdout.as_str()), (Some(0), "ready\n"));
+    let rejected = "warning: the gateway rejected a change to its files and is still using the previous configuration:\n";
+    assert!(output.stderr.starts_with(rejected), "{}", output.stderr);
+    assert_contains(&output.stderr, "serber: unknown key");
+    let reported = shop.json(&["health"]).await;
+    assert_eq!(reported["ready"], true);
+    assert_eq!(reported["unavailable_sources"][0]["source"], "unset");
 }
 
 /// Parses a JSON log and returns the level and message of each line.
@@ -323,20 +327,20 @@ async fn in_json(
 }
 
 #[tokio::test]
-async fn every_line_on_standard_error_is_json_where_that_is_asked_for() {
-    let directory = world::directory();
-    let said = in_json(directory.path(), &["serve"], None).await;
-    let lines = logged(&said.stderr);
-    assert_eq!(said.code, Some(78));
+async fn every_line_on_standard_error_is_json_on_request() {
+    let directory = setup::directory();
+    let output = in_json(directory.path(), &["serve"], None).await;
+    let lines = logged(&output.stderr);
+    assert_eq!(output.code, Some(78));
     assert_eq!(lines.len(), 1, "{lines:?}");
     assert_eq!(lines[0].0, "ERROR");
     assert!(lines[0].1.contains("the file does not exist"), "{lines:?}");
-    let said = in_json(directory.path(), &["sevre"], None).await;
-    assert_eq!(said.code, Some(2));
-    assert_eq!(logged(&said.stderr)[0].0, "ERROR");
+    let output = in_json(directory.path(), &["sevre"], None).await;
+    assert_eq!(output.code, Some(2));
+    assert_eq!(logged(&output.stderr)[0].0, "ERROR");
     let nobody = ["health", "--admin", "127.0.0.1:1"];
-    let said = in_json(directory.path(), &nobody, Some("off")).await;
-    let lines = logged(&said.stderr);
+    let output = in_json(directory.path(), &nobody, Some("off")).await;
+    let lines = logged(&output.stderr);
     assert!(
         lines[0].1.contains("\nhint: is the gateway running?"),
         "{lines:?}"
@@ -344,21 +348,21 @@ async fn every_line_on_standard_error_is_json_where_that_is_asked_for() {
     // Use a port that is already taken, so that the startup error occurs after logging has been set up.
     let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let listen = format!("listen = \"{}\"", taken.local_addr().unwrap());
-    let head = world::head().replacen("listen = \"127.0.0.1:0\"", &listen, 1);
-    world::configure(directory.path(), &head).unwrap();
-    let said = in_json(directory.path(), &["serve"], None).await;
-    let lines = logged(&said.stderr);
+    let head = setup::head().replacen("listen = \"127.0.0.1:0\"", &listen, 1);
+    setup::configure(directory.path(), &head).unwrap();
+    let output = in_json(directory.path(), &["serve"], None).await;
+    let lines = logged(&output.stderr);
     let last = lines.last().expect("a line");
     assert!(last.1.starts_with("cannot listen on"), "{lines:?}");
-    assert_eq!(said.code, Some(1));
+    assert_eq!(output.code, Some(1));
 }
 
 #[tokio::test]
-async fn a_filter_that_is_none_is_said_in_the_log() {
-    let directory = world::directory();
+async fn an_invalid_log_filter_is_logged() {
+    let directory = setup::directory();
     let nobody = ["health", "--admin", "127.0.0.1:1"];
-    let said = in_json(directory.path(), &nobody, Some("inof")).await;
-    let lines = logged(&said.stderr);
+    let output = in_json(directory.path(), &nobody, Some("inof")).await;
+    let lines = logged(&output.stderr);
     let (level, message) = &lines[0];
     assert_eq!(level, "WARN");
     assert_contains(&message, "did you mean `info` instead of `inof`?");

@@ -23,7 +23,7 @@ use hookgate_tests::provider::{Connection, Signed};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::world;
+use crate::setup;
 
 pub const RELEASE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/compatibility/0.1.0");
 
@@ -42,7 +42,7 @@ pub fn copy(from: &Path, to: &Path) {
 
 /// Returns a temporary copy of the release's fixtures, which a test may modify.
 fn release() -> (TempDir, PathBuf) {
-    let directory = world::directory();
+    let directory = setup::directory();
     let release = directory.path().join("release");
     copy(Path::new(RELEASE), &release);
     (directory, release)
@@ -54,13 +54,13 @@ fn read(file: &Path) -> Vec<Value> {
 }
 
 /// Returns whether every field of `before` is unchanged in `now`. Newer gateways may add fields.
-fn holds(now: &Value, before: &Value) -> bool {
+fn has_fields(now: &Value, before: &Value) -> bool {
     let mut fields = before.as_object().into_iter().flatten();
     fields.all(|(name, value)| now[name] == *value)
 }
 
 /// Checks that a gateway has the messages and claims that `fixtures` lists, followed by `added` other messages.
-async fn assert_whole(gateway: &Gateway, fixtures: &Path, added: usize) {
+async fn assert_intact(gateway: &Gateway, fixtures: &Path, added: usize) {
     let (events, deliveries) = (
         read(&fixtures.join("events.json")),
         read(&fixtures.join("deliveries.json")),
@@ -68,7 +68,7 @@ async fn assert_whole(gateway: &Gateway, fixtures: &Path, added: usize) {
     let now = gateway.queued().await;
     assert_eq!(now.len(), events.len() + added);
     for (now, before) in now.iter().zip(&events) {
-        assert!(holds(now, before), "{now}\nwas {before}");
+        assert!(has_fields(now, before), "{now}\nwas {before}");
     }
     let text = |value: &Value| value.as_str().expect("text").to_owned();
     let bytes = |value: &Value| BASE64.decode(text(value).as_bytes()).expect("base64");
@@ -83,19 +83,23 @@ async fn assert_whole(gateway: &Gateway, fixtures: &Path, added: usize) {
                 .collect(),
             body: bytes(&delivery["body"]).into(),
         };
-        let answer = provider.send(&signed).await;
+        let response = provider.send(&signed).await;
         let first = bytes(&delivery["answer"]["body"]);
-        assert_eq!((answer.status, answer.duplicate), (200, true), "{delivery}");
-        assert_eq!(answer.body, first, "{delivery}");
+        assert_eq!(
+            (response.status, response.duplicate),
+            (200, true),
+            "{delivery}"
+        );
+        assert_eq!(response.body, first, "{delivery}");
     }
 }
 
-async fn opens_whole(left: &str) {
+async fn assert_opens_intact(left: &str) {
     let (_directory, release) = release();
     std::fs::rename(release.join(left).join("data"), release.join("data")).expect("a move");
     let gateway = Gateway::serve(&release, &[]).await;
     let now = gateway.queued().await;
-    assert_whole(&gateway, &release.join(left), 0).await;
+    assert_intact(&gateway, &release.join(left), 0).await;
     gateway.terminate().await.expect("it ends");
     let gateway = Gateway::serve(&release, &[]).await;
     let again = gateway.queued().await;
@@ -104,21 +108,21 @@ async fn opens_whole(left: &str) {
 }
 
 #[tokio::test]
-async fn data_that_was_left_by_a_drain_opens_whole() {
-    opens_whole("drained").await;
+async fn data_that_was_left_by_a_drain_opens_intact() {
+    assert_opens_intact("drained").await;
 }
 
 #[tokio::test]
-async fn data_that_was_left_by_a_kill_opens_whole() {
-    opens_whole("killed").await;
+async fn data_that_was_left_by_a_kill_opens_intact() {
+    assert_opens_intact("killed").await;
 }
 
 async fn run(directory: &Path, arguments: &[&str]) -> Output {
-    let ran = command(directory).args(arguments).output().await;
-    ran.expect("the gateway's program runs")
+    let output = command(directory).args(arguments).output().await;
+    output.expect("the gateway's program runs")
 }
 
-fn said(output: &Output) -> String {
+fn output_text(output: &Output) -> String {
     let all = [&output.stdout[..], &output.stderr].concat();
     String::from_utf8_lossy(&all).into_owned()
 }
@@ -133,12 +137,16 @@ fn files(directory: &Path) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn configurations_with_every_key_are_taken() {
+async fn configurations_with_every_key_are_accepted() {
     let (_directory, release) = release();
     let configurations = release.join("configurations");
     for file in files(&configurations) {
         let checked = run(&configurations, &["check", "--offline", "--config", &file]).await;
-        assert!(checked.status.success(), "{file}: {}", said(&checked));
+        assert!(
+            checked.status.success(),
+            "{file}: {}",
+            output_text(&checked)
+        );
     }
     // The configuration that needs no external server must also start.
     let mut serve = command(&configurations);
@@ -155,19 +163,23 @@ async fn plugins_and_a_crate_with_its_copy_of_the_sdk_work() {
     let (directory, release) = release();
     for file in files(&release.join("plugins")) {
         let inspected = run(&release, &["plugin", "inspect", &file]).await;
-        assert!(inspected.status.success(), "{file}: {}", said(&inspected));
+        assert!(
+            inspected.status.success(),
+            "{file}: {}",
+            output_text(&inspected)
+        );
     }
     let mut build = command(&release);
     build.args(["plugin", "build", "own-crate", "--out", "built"]);
     let built = build
-        .env("CARGO_TARGET_DIR", world::PLUGIN_CRATES)
+        .env("CARGO_TARGET_DIR", setup::PLUGIN_CRATES)
         .output()
         .await;
     let built = built.expect("the gateway's program runs");
-    assert!(built.status.success(), "{}", said(&built));
+    assert!(built.status.success(), "{}", output_text(&built));
     let vectors = ["--vectors", "own-crate/vectors.json"];
     let arguments = [&["plugin", "test", "built/own.wasm"][..], &vectors].concat();
     let tested = run(&release, &arguments).await;
-    assert!(tested.status.success(), "{}", said(&tested));
+    assert!(tested.status.success(), "{}", output_text(&tested));
     drop(directory);
 }

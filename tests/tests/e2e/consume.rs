@@ -8,7 +8,7 @@ mod keys;
 mod limits;
 mod python;
 mod reclaim;
-mod refusals;
+mod rejections;
 mod restarts;
 
 use std::net::SocketAddr;
@@ -21,7 +21,7 @@ use hookgate_tests::gateway::{self, Gateway};
 use hookgate_tests::provider::Connection;
 use tempfile::TempDir;
 
-use crate::world::{self, SECRET};
+use crate::setup::{self, SECRET};
 
 pub const ACCESS_SECRET: &str = "an-access-secret-of-the-tests";
 
@@ -36,19 +36,19 @@ pub const ENVIRONMENT: [(&str, &str); 4] = [
 ];
 
 /// A gateway whose queue is open to consumers, and the gateway's directory.
-pub struct Consumed {
+pub struct QueueSite {
     pub directory: TempDir,
     pub gateway: Gateway,
     /// The AWS emulator that hosts the queue, or `None` if the gateway uses its embedded queue.
-    stand_in: Option<Arc<Aws>>,
+    emulator: Option<Arc<Aws>>,
     /// The name of the queue, without `.fifo`.
     queue_name: String,
 }
 
 /// Creates a directory whose configuration has the lines `more` and one source.
 fn configured(more: &str) -> TempDir {
-    let config = world::head() + more + &world::orders("acme", "orders", "SECRET");
-    world::configured(&config)
+    let config = setup::head() + more + &setup::orders("acme", "orders", "SECRET");
+    setup::configured(&config)
 }
 
 /// Runs a `hookgate` command and returns its exit code, standard output and standard error.
@@ -60,7 +60,7 @@ pub async fn hookgate(directory: &TempDir, arguments: &str) -> (i32, String, Str
     (code, output.stdout, output.stderr)
 }
 
-impl Consumed {
+impl QueueSite {
     /// Starts a gateway with the embedded queue, with `more` added to its configuration.
     pub async fn start(more: &str) -> Self {
         Self::serve(configured(&format!("{LISTEN}{more}")), &[]).await
@@ -75,12 +75,12 @@ impl Consumed {
 
     /// Starts a gateway whose queue is in the AWS emulator. A message moves to the dead-letter queue after three
     /// receives.
-    pub async fn at_stand_in(more: &str) -> Self {
+    pub async fn on_sqs(more: &str) -> Self {
         let aws = Aws::start().unwrap_or_else(|error| panic!("{error}"));
         Self::in_emulator(Arc::new(aws), "events".into(), more).await
     }
 
-    /// Like [`Self::at_stand_in`], but creates a queue with a unique name in an emulator that is started only once.
+    /// Like [`Self::on_sqs`], but creates a queue with a unique name in an emulator that is started only once.
     pub async fn in_shared_emulator() -> Self {
         static AWS: LazyLock<Arc<Aws>> =
             LazyLock::new(|| Arc::new(Aws::start().unwrap_or_else(|error| panic!("{error}"))));
@@ -98,10 +98,10 @@ impl Consumed {
             "[aws]\nregion = \"eu-central-1\"\nendpoint = \"{at}\"\n\
              [queue]\nkind = \"sqs\"\nsqs.url = \"{at}/000000000000/{queue_name}.fifo\"\n{more}"
         ));
-        let (code, _, said) = hookgate(&directory, "dev create-tables").await;
-        assert_eq!(code, 0, "{said}");
+        let (code, _, output) = hookgate(&directory, "dev create-tables").await;
+        assert_eq!(code, 0, "{output}");
         Self {
-            stand_in: Some(aws),
+            emulator: Some(aws),
             queue_name,
             ..Self::serve(directory, &[]).await
         }
@@ -113,7 +113,7 @@ impl Consumed {
         Self {
             directory,
             gateway: started.unwrap_or_else(|error| panic!("{error}")),
-            stand_in: None,
+            emulator: None,
             queue_name: "events".into(),
         }
     }
@@ -124,7 +124,7 @@ impl Consumed {
     }
 
     async fn restart_with(mut self, environment: &[(&str, &str)]) -> Self {
-        if !self.gateway.has_ended() {
+        if !self.gateway.has_exited() {
             self.gateway.kill().await.expect("it ends");
         }
         Self::serve(self.directory, environment).await
@@ -132,7 +132,7 @@ impl Consumed {
 
     /// Returns the address of the queue's SQS endpoint.
     pub fn queue(&self) -> SocketAddr {
-        match &self.stand_in {
+        match &self.emulator {
             Some(aws) => ([127, 0, 0, 1], aws.port()).into(),
             None => self.gateway.queue.expect("a listener for consumers"),
         }
@@ -140,12 +140,12 @@ impl Consumed {
 
     /// Delivers an event and returns the response status.
     pub async fn deliver(&self, id: &str, customer: &str) -> u16 {
-        self.deliver_noted(id, customer, "note").await
+        self.deliver_with_note(id, customer, "note").await
     }
 
     /// Delivers an event with `note` in its body and returns the response status.
-    pub async fn deliver_noted(&self, id: &str, customer: &str, note: &str) -> u16 {
-        let signed = world::order("acme/orders", SECRET, id, customer, note);
+    pub async fn deliver_with_note(&self, id: &str, customer: &str, note: &str) -> u16 {
+        let signed = setup::order("acme/orders", SECRET, id, customer, note);
         self.gateway.status_of(&signed).await
     }
 

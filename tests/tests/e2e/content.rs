@@ -10,7 +10,7 @@ use hookgate_tests::sign;
 use ring::{digest, hmac};
 use serde_json::json;
 
-use crate::world;
+use crate::setup;
 
 const SECRET: &str = "00112233445566778899aabbccddeeff";
 const URL: &str = "https://hooks.example/in/acme";
@@ -39,7 +39,7 @@ async fn gateway(names: &[&str], presets: &[&str]) -> (Gateway, tempfile::TempDi
         )
     };
     let sources: String = names.iter().chain(presets).map(source).collect();
-    let directory = world::configured(&(world::head() + &sources));
+    let directory = setup::configured(&(setup::head() + &sources));
     let link = |from: std::path::PathBuf| {
         let to = directory
             .path()
@@ -48,7 +48,7 @@ async fn gateway(names: &[&str], presets: &[&str]) -> (Gateway, tempfile::TempDi
         std::os::unix::fs::symlink(from, to).unwrap();
     };
     for name in names {
-        link(world::plugin(name));
+        link(setup::plugin(name));
     }
     for name in presets {
         let file = hookgate_tests::gateway::plugins()
@@ -64,12 +64,12 @@ async fn gateway(names: &[&str], presets: &[&str]) -> (Gateway, tempfile::TempDi
 /// Sends both deliveries, and asserts that the first is a new event and the second is its duplicate.
 async fn one_event(gateway: &Gateway, first: &Signed, second: &Signed) {
     let mut to = Connection::to(gateway.ingress);
-    let answer = to.send(first).await;
-    let is_new = answer.is_promise() && !answer.duplicate;
-    assert!(is_new, "{}: {answer:?}", first.target);
-    let answer = to.send(second).await;
-    let got = (answer.status, answer.duplicate);
-    assert_eq!(got, (200, true), "{}: {answer:?}", second.target);
+    let response = to.send(first).await;
+    let is_new = response.is_success() && !response.duplicate;
+    assert!(is_new, "{}: {response:?}", first.target);
+    let response = to.send(second).await;
+    let got = (response.status, response.duplicate);
+    assert_eq!(got, (200, true), "{}: {response:?}", second.target);
 }
 
 fn adyen(space: &str) -> Signed {
@@ -128,7 +128,7 @@ fn mailgun(at: &str, id: &str) -> Signed {
 }
 
 #[tokio::test]
-async fn what_no_signature_covers_makes_no_second_event() {
+async fn a_change_to_unsigned_content_creates_no_second_event() {
     let names = ["adyen", "twilio", "plivo", "mandrill", "braintree"];
     let (gateway, _directory) = gateway(&names, &[]).await;
     one_event(&gateway, &adyen(""), &adyen("\n  ")).await;

@@ -18,102 +18,106 @@ use std::time::{Duration, Instant};
 
 use check::Message;
 use hookgate_tests::gateway::{self, Gateway};
-use plan::{Death, FAIL_POINTS, Plan};
-use provider::{Line, Providers};
+use plan::{Crash, FAIL_POINTS, Plan};
+use provider::{Providers, Sender};
 use tokio::task::JoinSet;
 
-use crate::world;
+use crate::setup;
 
 /// The default number of runs.
 const SEEDS: u64 = 20;
 
 /// The number of concurrent runs. It is chosen for two cores, since a gateway mostly waits for the disk.
-const AT_ONCE: usize = 4;
+const CONCURRENCY: usize = 4;
 
 /// The timeout for one run.
 const DEADLINE: Duration = Duration::from_mins(2);
 
 /// Each fail point must kill a gateway at least once per this many runs.
-const RUNS_PER_DEATH: u64 = 20;
+const RUNS_PER_CRASH: u64 = 20;
 
 /// Totals over all runs.
 #[derive(Debug, Default)]
-struct Tally {
+struct Totals {
     events: usize,
-    answers: usize,
-    promises: usize,
+    responses: usize,
+    successes: usize,
     ordered_pairs: usize,
-    deaths: BTreeMap<&'static str, u64>,
+    crashes: BTreeMap<&'static str, u64>,
 }
 
-impl Tally {
-    fn died(&mut self, how: &'static str) {
-        *self.deaths.entry(how).or_default() += 1;
+impl Totals {
+    fn count_crash(&mut self, how: &'static str) {
+        *self.crashes.entry(how).or_default() += 1;
     }
 
     fn add(&mut self, other: &Self) {
         self.events += other.events;
-        self.answers += other.answers;
-        self.promises += other.promises;
+        self.responses += other.responses;
+        self.successes += other.successes;
         self.ordered_pairs += other.ordered_pairs;
-        for (how, times) in &other.deaths {
-            *self.deaths.entry(how).or_default() += times;
+        for (how, times) in &other.crashes {
+            *self.crashes.entry(how).or_default() += times;
         }
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_promise_is_broken_wherever_the_gateway_is_killed() {
+async fn no_guarantee_is_violated_wherever_the_gateway_is_killed() {
     let (from, seeds) = (
-        world::env_number("CHAOS_FROM", 0),
-        world::env_number("CHAOS_SEEDS", SEEDS),
+        setup::env_number("CHAOS_FROM", 0),
+        setup::env_number("CHAOS_SEEDS", SEEDS),
     );
     let started = Instant::now();
     let mut left = from..from + seeds;
     let mut runs = JoinSet::new();
-    let (mut tally, mut failures) = (Tally::default(), Vec::new());
+    let (mut totals, mut failures) = (Totals::default(), Vec::new());
     loop {
-        while runs.len() < AT_ONCE
+        while runs.len() < CONCURRENCY
             && let Some(seed) = left.next()
         {
-            runs.spawn(reported(seed));
+            runs.spawn(run_seed(seed));
         }
         match runs.join_next().await {
-            Some(Ok(Ok(run))) => tally.add(&run),
+            Some(Ok(Ok(run))) => totals.add(&run),
             Some(Ok(Err(failure))) => failures.push(failure),
             Some(Err(panic)) => failures.push(panic.to_string()),
             None => break,
         }
     }
     eprintln!(
-        "{seeds} runs from seed {from} in {:?}: {tally:?}",
+        "{seeds} runs from seed {from} in {:?}: {totals:?}",
         started.elapsed()
     );
-    let told = |words: &str| {
+    let reported = |words: &str| {
         failures
             .iter()
             .map(|text| text.matches(words).count())
             .sum()
     };
-    world::tell_tally([tally.answers, told("is LOST"), told("is in the queue ")]);
+    setup::report_totals([
+        totals.responses,
+        reported("is LOST"),
+        reported("is in the queue "),
+    ]);
     assert!(failures.is_empty(), "\n{}", failures.join("\n"));
-    let least = seeds / RUNS_PER_DEATH;
-    for place in FAIL_POINTS.iter().chain(&["sigkill"]) {
-        let deaths = tally.deaths.get(place).copied().unwrap_or_default();
+    let min = seeds / RUNS_PER_CRASH;
+    for point in FAIL_POINTS.iter().chain(&["sigkill"]) {
+        let crashes = totals.crashes.get(point).copied().unwrap_or_default();
         assert!(
-            deaths >= least,
-            "{place} killed {deaths} times in {seeds} runs: it shows nothing"
+            crashes >= min,
+            "{point} killed {crashes} times in {seeds} runs: it shows nothing"
         );
     }
     assert!(
-        tally.ordered_pairs as u64 >= seeds,
-        "the runs show nothing of order: {tally:?}"
+        totals.ordered_pairs as u64 >= seeds,
+        "the runs show nothing of order: {totals:?}"
     );
 }
 
 /// Performs one run. On failure, the error explains how to reproduce it.
-async fn reported(seed: u64) -> Result<Tally, String> {
-    let directory = world::directory();
+async fn run_seed(seed: u64) -> Result<Totals, String> {
+    let directory = setup::directory();
     let result = match tokio::time::timeout(DEADLINE, run(seed, directory.path())).await {
         Ok(result) => result,
         Err(_) => Err(format!("it was not over in {DEADLINE:?}")),
@@ -123,68 +127,68 @@ async fn reported(seed: u64) -> Result<Tally, String> {
         format!(
             "seed {seed}: {failure}\n  plan: {:?}\n  its database and log are kept in {}\n  again: \
              CHAOS_FROM={seed} CHAOS_SEEDS=1 make test FILTER='crash:: --nocapture'",
-            Plan::of(seed).deaths,
+            Plan::of(seed).crashes,
             kept.display(),
         )
     })
 }
 
-async fn run(seed: u64, directory: &Path) -> Result<Tally, String> {
+async fn run(seed: u64, directory: &Path) -> Result<Totals, String> {
     let plan = Plan::of(seed);
-    world::configure(directory, &plan.config()).map_err(|error| error.to_string())?;
+    setup::configure(directory, &plan.config()).map_err(|error| error.to_string())?;
     let providers = Arc::new(Providers::new(plan));
-    let mut tally = Tally::default();
-    let last = storm(&providers, directory, &mut tally).await?;
+    let mut totals = Totals::default();
+    let last = run_with_crashes(&providers, directory, &mut totals).await?;
     finish(last, providers.plan.stops).await?;
     let gateway = start(directory, None).await?;
-    check(&providers, &gateway, &mut tally).await?;
+    check(&providers, &gateway, &mut totals).await?;
     finish(Some((gateway, None)), true).await?;
-    Ok(tally)
+    Ok(totals)
 }
 
 /// A running gateway and the way in which it is planned to be killed.
-type Life = (Gateway, Option<Death>);
+type RunningGateway = (Gateway, Option<Crash>);
 
 /// Runs the providers until every event is acknowledged, killing and restarting the gateway in the meantime. Returns
 /// the last gateway if it is still running.
-async fn storm(
+async fn run_with_crashes(
     providers: &Arc<Providers>,
     directory: &Path,
-    tally: &mut Tally,
-) -> Result<Option<Life>, String> {
-    let mut deaths = providers.plan.deaths.clone().into_iter();
+    totals: &mut Totals,
+) -> Result<Option<RunningGateway>, String> {
+    let mut crashes = providers.plan.crashes.clone().into_iter();
     let mut running = providers.begin();
     loop {
-        let death = deaths.next();
-        let mut gateway = start(directory, death.as_ref()).await?;
+        let crash = crashes.next();
+        let mut gateway = start(directory, crash.as_ref()).await?;
         providers.address.send_replace(gateway.ingress);
         let all_done = async { while running.join_next().await.is_some() {} };
-        let mut answers = providers.answers.subscribe();
-        let target = match &death {
-            Some(Death::AfterAnswers(more) | Death::WhileOpening(more, _)) => {
-                *answers.borrow() + more
+        let mut responses = providers.responses.subscribe();
+        let target = match &crash {
+            Some(Crash::AfterResponses(more) | Crash::WhileOpening(more, _)) => {
+                *responses.borrow() + more
             }
             _ => usize::MAX,
         };
         tokio::select! {
-            status = gateway.ended() => {
-                tally.died(fell(status, death.as_ref())?);
+            status = gateway.wait() => {
+                totals.count_crash(crash_point(status, crash.as_ref())?);
                 continue;
             }
-            _ = answers.wait_for(|read| *read >= target) => {}
-            () = all_done => return Ok(Some((gateway, death))),
+            _ = responses.wait_for(|read| *read >= target) => {}
+            () = all_done => return Ok(Some((gateway, crash))),
         }
         gateway.kill().await.map_err(|error| error.to_string())?;
-        tally.died("sigkill");
-        if let Some(Death::WhileOpening(_, after)) = death {
+        totals.count_crash("sigkill");
+        if let Some(Crash::WhileOpening(_, after)) = crash {
             kill_while_opening(directory, after).await?;
-            tally.died("while-opening");
+            totals.count_crash("while-opening");
         }
     }
 }
 
-async fn start(directory: &Path, death: Option<&Death>) -> Result<Gateway, String> {
-    let environment = Plan::environment(death);
+async fn start(directory: &Path, crash: Option<&Crash>) -> Result<Gateway, String> {
+    let environment = Plan::environment(crash);
     let environment: Vec<_> = environment
         .iter()
         .map(|(name, value)| (*name, value.as_str()))
@@ -194,12 +198,12 @@ async fn start(directory: &Path, death: Option<&Death>) -> Result<Gateway, Strin
 }
 
 /// Returns the fail point that killed the gateway. Any other exit is a gateway failure and returns an error.
-fn fell(
+fn crash_point(
     status: std::io::Result<ExitStatus>,
-    death: Option<&Death>,
+    crash: Option<&Crash>,
 ) -> Result<&'static str, String> {
-    match (status, death) {
-        (Ok(status), Some(Death::At(place, _))) if status.signal() == Some(9) => Ok(place),
+    match (status, crash) {
+        (Ok(status), Some(Crash::At(point, _))) if status.signal() == Some(9) => Ok(point),
         (status, _) => Err(format!("the gateway ended by itself: {status:?}")),
     }
 }
@@ -215,17 +219,17 @@ async fn kill_while_opening(directory: &Path, after: u64) -> Result<(), String> 
 
 /// Stops or kills the last gateway, if there is one. It may still be killed by a fail point that it had not reached
 /// before.
-async fn finish(life: Option<Life>, stops: bool) -> Result<(), String> {
-    let Some((gateway, death)) = life else {
+async fn finish(life: Option<RunningGateway>, stops: bool) -> Result<(), String> {
+    let Some((gateway, crash)) = life else {
         return Ok(());
     };
-    let ended = if stops {
+    let exit = if stops {
         gateway.terminate().await
     } else {
         gateway.kill().await
     };
-    let status = ended.map_err(|error| error.to_string())?;
-    let killed = status.signal() == Some(9) && (!stops || matches!(death, Some(Death::At(..))));
+    let status = exit.map_err(|error| error.to_string())?;
+    let killed = status.signal() == Some(9) && (!stops || matches!(crash, Some(Crash::At(..))));
     if killed || (stops && status.success()) {
         return Ok(());
     }
@@ -236,7 +240,7 @@ async fn finish(life: Option<Life>, stops: bool) -> Result<(), String> {
 async fn check(
     providers: &Arc<Providers>,
     gateway: &Gateway,
-    tally: &mut Tally,
+    totals: &mut Totals,
 ) -> Result<(), String> {
     let events = &providers.plan.events;
     let seen = || -> Vec<_> {
@@ -245,38 +249,41 @@ async fn check(
             .collect()
     };
     let before = queue(gateway).await?;
-    let mut wrong = providers.wrong();
-    wrong.extend(check::violations(events, &seen(), &before));
-    tally.ordered_pairs += check::promised_pairs(events, &seen());
+    let mut errors = providers.errors();
+    errors.extend(check::violations(events, &seen(), &before));
+    totals.ordered_pairs += check::ordered_pairs(events, &seen());
     providers.address.send_replace(gateway.ingress);
-    let mut line = Line::new(Arc::clone(providers), 0);
+    let mut line = Sender::new(Arc::clone(providers), 0);
     let mut new = 0;
     for (number, event) in events.iter().enumerate() {
-        let held = before.iter().any(|message| message.is_of(event));
-        let answer = line.attempt(number).await;
-        new += usize::from(!held);
-        if answer
+        let queued = before.iter().any(|message| message.is_of(event));
+        let response = line.attempt(number).await;
+        new += usize::from(!queued);
+        if response
             .as_ref()
-            .is_none_or(|answer| !answer.is_promise() || answer.duplicate != held)
+            .is_none_or(|response| !response.is_success() || response.duplicate != queued)
         {
-            wrong.push(format!(
-                "delivered again, {event:?} was answered {answer:?}"
+            errors.push(format!(
+                "delivered again, {event:?} was answered {response:?}"
             ));
         }
     }
     let after = queue(gateway).await?;
     if after.len() != before.len() + new || !after.starts_with(&before) {
-        wrong.push("delivering everything again changed the queue".into());
+        errors.push("delivering everything again changed the queue".into());
     }
-    wrong.extend(check::violations(events, &seen(), &after));
-    wrong.dedup();
-    tally.events += events.len();
-    tally.answers += *providers.answers.borrow();
-    tally.promises += seen().iter().map(|seen| seen.promises.len()).sum::<usize>();
-    if wrong.is_empty() {
+    errors.extend(check::violations(events, &seen(), &after));
+    errors.dedup();
+    totals.events += events.len();
+    totals.responses += *providers.responses.borrow();
+    totals.successes += seen()
+        .iter()
+        .map(|seen| seen.successes.len())
+        .sum::<usize>();
+    if errors.is_empty() {
         Ok(())
     } else {
-        Err(wrong.join("\n  "))
+        Err(errors.join("\n  "))
     }
 }
 

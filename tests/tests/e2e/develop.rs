@@ -19,7 +19,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::process::{Child, ChildStdout};
 use tokio::time::timeout;
 
-use crate::world::{self, port};
+use crate::setup::{self, port};
 
 const SECRET: &str = "a secret that no recording holds";
 
@@ -77,18 +77,18 @@ pub async fn record(directory: &Path, more: &str) -> (Running, SocketAddr) {
 }
 
 /// Runs a command and returns its exit code and its combined standard output and standard error.
-pub async fn said(directory: &Path, line: &str) -> (i32, String) {
+pub async fn run_cli(directory: &Path, line: &str) -> (i32, String) {
     let mut command = gateway::command(directory);
     let output = timeout(DEADLINE, command.args(line.split(' ')).output()).await;
     let output = output.expect("it ends").unwrap();
-    let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-    assert!(!said.contains(SECRET), "{said}");
-    (output.status.code().unwrap(), said)
+    let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    assert!(!printed.contains(SECRET), "{printed}");
+    (output.status.code().unwrap(), printed)
 }
 
 /// Creates a directory whose configuration has fixed ports, so that they stay the same across restarts.
 fn folder() -> TempDir {
-    let mut head = world::head().replace("[admin]", "max_body = \"4KiB\"\n[admin]");
+    let mut head = setup::head().replace("[admin]", "max_body = \"4KiB\"\n[admin]");
     for _ in 0..2 {
         head = head.replacen(":0\"", &format!(":{}\"", port()), 1);
     }
@@ -96,7 +96,7 @@ fn folder() -> TempDir {
         "[queue.listen]\naddress = \"127.0.0.1:{}\"\naccess_keys.worker = \"file:secret.key\"\n",
         port()
     );
-    let directory = world::configured(&(head + &queue + SOURCES));
+    let directory = setup::configured(&(head + &queue + SOURCES));
     fs::write(directory.path().join("secret.key"), SECRET).unwrap();
     directory
 }
@@ -180,7 +180,7 @@ async fn listen_posts_a_sources_new_events_as_the_worker_does_and_leaves_them_in
 }
 
 #[tokio::test]
-async fn listen_waits_for_a_stopped_application_and_goes_on_after_a_refusal() {
+async fn listen_waits_for_a_stopped_application_and_continues_after_a_rejection() {
     let (directory, application, later) = (folder(), Destination::default(), port());
     let gateway = Gateway::serve(directory.path(), &[]).await;
     for id in ["evt_1", "evt_2"] {
@@ -193,7 +193,7 @@ async fn listen_waits_for_a_stopped_application_and_goes_on_after_a_refusal() {
         format!("  cannot connect to http://127.0.0.1:{later}: waiting for the application");
     assert_eq!(listen.line().await, waits);
 
-    application.object(|body| {
+    application.reject_if(|body| {
         body.starts_with(br#"{"id":"evt_1""#)
             .then_some("no\nsuch charge")
     });
@@ -205,8 +205,8 @@ async fn listen_waits_for_a_stopped_application_and_goes_on_after_a_refusal() {
             tokio::spawn(async move { tokio::io::copy_bidirectional(&mut from, &mut to).await });
         }
     });
-    let refused = "  -> 422 Unprocessable Entity no\\u000asuch charge; `--after 0` sends it again";
-    assert_eq!(listen.line().await, refused);
+    let rejected = "  -> 422 Unprocessable Entity no\\u000asuch charge; `--after 0` sends it again";
+    assert_eq!(listen.line().await, rejected);
     assert!(listen.line().await.starts_with("2  acme/stripe  "));
     assert_eq!(listen.line().await, "  -> 200 OK");
     assert_eq!(application.effects(), ["/acme/stripe evt_2"]);
@@ -246,8 +246,8 @@ async fn listen_follows_a_gateway_over_restarts_with_its_data_and_without() {
     let Running { mut child, lines } = listen;
     drop(lines);
     assert_eq!(status(gateway.ingress, &charge("e", 0)).await, 202);
-    let ended = timeout(DEADLINE, child.wait()).await.unwrap().unwrap();
-    assert!(ended.success(), "it ends once nobody reads");
+    let exit = timeout(DEADLINE, child.wait()).await.unwrap().unwrap();
+    assert!(exit.success(), "it ends once nobody reads");
 }
 
 /// Restarts the gateway with an empty data directory, and delivers one event with the id `restarted`.
@@ -260,7 +260,7 @@ async fn wiped(gateway: Gateway, directory: &Path) -> Gateway {
 }
 
 #[tokio::test]
-async fn listen_shows_new_data_that_came_while_it_waited_for_the_application() {
+async fn listen_shows_new_data_that_arrived_while_it_waited_for_the_application() {
     let directory = folder();
     let gateway = Gateway::serve(directory.path(), &[]).await;
     let application = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -280,7 +280,7 @@ async fn listen_shows_new_data_that_came_while_it_waited_for_the_application() {
 }
 
 #[tokio::test]
-async fn tail_shows_new_data_that_came_while_it_waited_for_its_reader() {
+async fn tail_shows_new_data_that_arrived_while_it_waited_for_its_reader() {
     // These events fit in one page of results, but their output exceeds a pipe's buffer.
     const EVENTS: usize = 40;
     let directory = folder();
@@ -300,7 +300,7 @@ async fn tail_shows_new_data_that_came_while_it_waited_for_its_reader() {
 }
 
 #[tokio::test]
-async fn what_is_recorded_passes_plugin_test_and_is_replayed_byte_for_byte() {
+async fn a_recording_passes_plugin_test_and_is_replayed_byte_for_byte() {
     let directory = folder();
     let here = directory.path();
     let gateway = Gateway::serve(here, &[]).await;
@@ -308,13 +308,13 @@ async fn what_is_recorded_passes_plugin_test_and_is_replayed_byte_for_byte() {
     let mut by_token = Signed::post("acme/token", &[], "{}");
     by_token.target = format!("/in/acme/token/more?key={}", SECRET.replace(' ', "%20"));
     let forged = sign::github("acme/github", "another secret", "forged", "{}");
-    for (signed, answer, file) in [
+    for (signed, response, file) in [
         (binary(), 202, "000001-acme.github.json"),
         (forged, 401, "000002-acme.github.json"),
         (charge("evt_1", 1800), 202, "000003-acme.stripe.json"),
         (by_token, 202, "000004-acme.token.json"),
     ] {
-        assert_eq!(status(at, &signed).await, answer);
+        assert_eq!(status(at, &signed).await, response);
         let (line, path) = (recorder.line().await, here.join("deliveries").join(file));
         assert!(line.ends_with(file) && !line.contains("secret"), "{line}");
         assert_eq!(path.metadata().unwrap().permissions().mode() & 0o777, 0o600);
@@ -322,13 +322,13 @@ async fn what_is_recorded_passes_plugin_test_and_is_replayed_byte_for_byte() {
     }
     let test = |provider: &str| format!("plugin test {provider} --vectors deliveries --explain");
     for (provider, passed) in [("github", 2), ("stripe", 1), ("token", 1)] {
-        let (code, text) = said(here, &test(provider)).await;
+        let (code, text) = run_cli(here, &test(provider)).await;
         assert!(
             code == 0 && text.ends_with(&format!("\n{passed} passed, 0 failed\n")),
             "{text}"
         );
     }
-    let (code, text) = said(here, "replay deliveries").await;
+    let (code, text) = run_cli(here, "replay deliveries").await;
     assert_eq!(
         (code, text.matches("hookgate claims forget").count()),
         (0, 3),
@@ -339,7 +339,7 @@ async fn what_is_recorded_passes_plugin_test_and_is_replayed_byte_for_byte() {
     gateway.terminate().await.unwrap();
     fs::remove_dir_all(here.join("data")).unwrap();
     let gateway = Gateway::serve(here, &[]).await;
-    let (code, text) = said(here, "replay deliveries").await;
+    let (code, text) = run_cli(here, "replay deliveries").await;
     assert_eq!(
         (code, text.matches("202 Accepted").count()),
         (0, 3),
@@ -361,7 +361,7 @@ async fn what_is_recorded_passes_plugin_test_and_is_replayed_byte_for_byte() {
 
     let in_hex = data_encoding::HEXLOWER.encode(SECRET.as_bytes());
     fs::write(here.join("secret.key"), in_hex).unwrap();
-    let (code, text) = said(here, &test("github")).await;
+    let (code, text) = run_cli(here, &test("github")).await;
     assert!(
         code == 1 && text.contains("the signature would match with the key's form \"hex\""),
         "{text}"
@@ -373,9 +373,9 @@ async fn an_old_recording_is_signed_anew_and_a_forged_one_is_not() {
     let directory = folder();
     let here = directory.path();
     let (mut recorder, at) = record(here, "").await;
-    let answer = Connection::to(at).send(&charge("old", 86_400)).await;
+    let response = Connection::to(at).send(&charge("old", 86_400)).await;
     assert!(
-        answer.status == 503 && answer.retry_after.is_some(),
+        response.status == 503 && response.retry_after.is_some(),
         "no promise without a gateway"
     );
     assert!(
@@ -394,7 +394,7 @@ async fn an_old_recording_is_signed_anew_and_a_forged_one_is_not() {
         .replace("note", "another field");
     fs::write(edited, format!("\u{feff}{}", text.replace('\n', "\r\n"))).unwrap();
 
-    let (code, text) = said(here, "replay deliveries").await;
+    let (code, text) = run_cli(here, "replay deliveries").await;
     assert_eq!(
         (
             code,
@@ -403,7 +403,7 @@ async fn an_old_recording_is_signed_anew_and_a_forged_one_is_not() {
         (1, 2),
         "{text}"
     );
-    let (code, text) = said(here, "replay deliveries --sign").await;
+    let (code, text) = run_cli(here, "replay deliveries --sign").await;
     assert_eq!(
         (code, text.matches("401 Unauthorized").count()),
         (0, 1),
@@ -417,7 +417,7 @@ async fn an_old_recording_is_signed_anew_and_a_forged_one_is_not() {
 }
 
 #[tokio::test]
-async fn what_is_not_recorded_is_told_and_goes_on_all_the_same() {
+async fn an_unrecorded_request_is_reported_and_still_forwarded() {
     let directory = folder();
     let here = directory.path();
     let gateway = Gateway::serve(here, &[]).await;
@@ -425,7 +425,7 @@ async fn what_is_not_recorded_is_told_and_goes_on_all_the_same() {
     fs::write(here.join("kept/000041-acme.stripe.json"), "").unwrap();
     let (mut recorder, at) = record(here, "acme/github --out kept --limit 2").await;
     let large = sign::github("acme/github", SECRET, "large", &"x".repeat(4097));
-    for (signed, answer, end) in [
+    for (signed, response, end) in [
         (
             charge("evt_1", 0),
             202,
@@ -447,7 +447,7 @@ async fn what_is_not_recorded_is_told_and_goes_on_all_the_same() {
             "202 Accepted  kept/000042-acme.github.json",
         ),
     ] {
-        assert_eq!(status(at, &signed).await, answer);
+        assert_eq!(status(at, &signed).await, response);
         let line = recorder.line().await;
         assert!(line.ends_with(end), "{line}");
     }
@@ -483,17 +483,17 @@ async fn what_is_not_recorded_is_told_and_goes_on_all_the_same() {
 }
 
 /// Runs a command that must fail with a message containing `words`, and must not send any request.
-async fn refused(directory: &Path, line: &str, words: &str) {
-    let (code, text) = said(directory, line).await;
-    let is_told = code == 1 && text.contains(words);
+async fn assert_rejected(directory: &Path, line: &str, words: &str) {
+    let (code, text) = run_cli(directory, line).await;
+    let is_reported = code == 1 && text.contains(words);
     assert!(
-        is_told && !text.contains("hookgate-delivery"),
+        is_reported && !text.contains("hookgate-delivery"),
         "{line}: {text}"
     );
 }
 
 #[tokio::test]
-async fn what_keeps_listen_or_record_from_starting_is_said_with_what_to_do() {
+async fn startup_errors_of_listen_and_record_have_hints() {
     let directory = folder();
     let gateway = Gateway::serve(directory.path(), &[]).await;
     let (round, taken) = (gateway.ingress, gateway.admin);
@@ -516,7 +516,7 @@ async fn what_keeps_listen_or_record_from_starting_is_said_with_what_to_do() {
             "choose another directory with `--out`",
         ),
     ] {
-        refused(directory.path(), line, words).await;
+        assert_rejected(directory.path(), line, words).await;
     }
     assert!(!directory.path().join("deliveries").exists());
 }
@@ -562,6 +562,6 @@ async fn files_that_cannot_be_replayed_or_tested_are_named_and_nothing_is_sent()
             "secrets of their source in `--config`",
         ),
     ] {
-        refused(here, line, words).await;
+        assert_rejected(here, line, words).await;
     }
 }

@@ -16,22 +16,22 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use crate::world::{self, SECRET};
+use crate::setup::{self, SECRET};
 
 /// Starts a gateway with this `drain_delay`.
 async fn gateway(drain_delay: &str) -> (TempDir, Gateway) {
-    let head = world::head().replace(
+    let head = setup::head().replace(
         "drain_delay = \"0s\"",
         &format!("drain_delay = \"{drain_delay}\""),
     );
-    let config = head + &world::orders("acme", "orders", "SECRET");
-    let directory = world::configured(&config);
-    let gateway = world::serve(directory.path()).await;
+    let config = head + &setup::orders("acme", "orders", "SECRET");
+    let directory = setup::configured(&config);
+    let gateway = setup::serve(directory.path()).await;
     (directory, gateway)
 }
 
 fn order(id: &str) -> Signed {
-    world::order("acme/orders", SECRET, id, "c-1", "note")
+    setup::order("acme/orders", SECRET, id, "c-1", "note")
 }
 
 /// An in-flight request that has been sent except for its last byte.
@@ -47,7 +47,7 @@ impl Unfinished {
             let _ = write!(head, "{name}: {value}\r\n");
         }
         let _ = write!(head, "content-length: {}\r\n\r\n", signed.body.len());
-        let (most, rest) = signed.body.split_at(signed.body.len() - 1);
+        let (first_part, rest) = signed.body.split_at(signed.body.len() - 1);
         let mut stream = TcpStream::connect(gateway.ingress)
             .await
             .expect("a connection");
@@ -55,7 +55,10 @@ impl Unfinished {
             .write_all(head.as_bytes())
             .await
             .expect("the head is taken");
-        stream.write_all(most).await.expect("the body is taken");
+        stream
+            .write_all(first_part)
+            .await
+            .expect("the body is taken");
         let admin = gateway.admin;
         until("the request is being read", async || {
             let (_, metrics) = client::get(admin, "/metrics").await.expect("metrics");
@@ -80,10 +83,10 @@ impl Unfinished {
             .write_all(&self.rest)
             .await
             .expect("the last byte is taken");
-        let mut answer = String::new();
-        let read = timeout(DEADLINE, self.stream.read_to_string(&mut answer)).await;
-        read.expect("an answer in time").expect("a whole answer");
-        answer
+        let mut response = String::new();
+        let read = timeout(DEADLINE, self.stream.read_to_string(&mut response)).await;
+        read.expect("a response in time").expect("a whole answer");
+        response
     }
 }
 
@@ -96,15 +99,15 @@ async fn becomes_unready(admin: SocketAddr) {
 }
 
 /// Starts a new gateway in `directory` and returns the event ids in its queue, in order.
-async fn held(directory: &Path) -> Vec<String> {
-    let gateway = world::serve(directory).await;
+async fn queued_ids(directory: &Path) -> Vec<String> {
+    let gateway = setup::serve(directory).await;
     let events = gateway.queued().await;
     let id = |event: &serde_json::Value| event["attributes"]["ce-id"].as_str().map(str::to_owned);
     events.iter().filter_map(id).collect()
 }
 
 #[tokio::test]
-async fn deliveries_are_served_while_load_balancers_take_notice() {
+async fn deliveries_are_served_during_the_drain_delay() {
     let (directory, mut gateway) = gateway("2s").await;
     let mut connection = Connection::to(gateway.ingress);
     connection.assert_status(&order("before"), 202).await;
@@ -114,12 +117,12 @@ async fn deliveries_are_served_while_load_balancers_take_notice() {
     let webhook = order("kept connection");
     connection.assert_status(&webhook, 202).await;
     gateway.assert_status(&order("new connection"), 202).await;
-    let answer = unfinished.finish().await;
-    assert!(answer.starts_with("HTTP/1.1 202"), "{answer}");
-    let status = timeout(DEADLINE, gateway.ended()).await.unwrap().unwrap();
+    let response = unfinished.finish().await;
+    assert!(response.starts_with("HTTP/1.1 202"), "{response}");
+    let status = timeout(DEADLINE, gateway.wait()).await.unwrap().unwrap();
     assert_eq!(status.code(), Some(0));
     let all = ["before", "kept connection", "new connection", "unfinished"];
-    assert_eq!(held(directory.path()).await, all);
+    assert_eq!(queued_ids(directory.path()).await, all);
 }
 
 #[tokio::test]
@@ -132,24 +135,24 @@ async fn a_request_that_runs_when_the_listener_closes_is_finished() {
         TcpStream::connect(ingress).await.is_err()
     })
     .await;
-    assert!(!gateway.has_ended());
+    assert!(!gateway.has_exited());
     let (status, _) = admin::get(gateway.admin, "/readyz").await;
     assert_eq!(status, 503, "operators are served to the end");
-    let answer = unfinished.finish().await;
-    assert!(answer.starts_with("HTTP/1.1 202"), "{answer}");
-    let status = timeout(DEADLINE, gateway.ended()).await.unwrap().unwrap();
+    let response = unfinished.finish().await;
+    assert!(response.starts_with("HTTP/1.1 202"), "{response}");
+    let status = timeout(DEADLINE, gateway.wait()).await.unwrap().unwrap();
     assert_eq!(status.code(), Some(0));
-    assert_eq!(held(directory.path()).await, ["unfinished"]);
+    assert_eq!(queued_ids(directory.path()).await, ["unfinished"]);
 }
 
 #[tokio::test]
-async fn idle_connections_hold_nothing_up() {
+async fn idle_connections_do_not_delay_shutdown() {
     let (directory, mut gateway) = gateway("0s").await;
     gateway.assert_status(&order("before"), 202).await;
     gateway.signal(Signal::INT).unwrap();
-    let status = timeout(DEADLINE, gateway.ended()).await.unwrap().unwrap();
+    let status = timeout(DEADLINE, gateway.wait()).await.unwrap().unwrap();
     assert_eq!(status.code(), Some(0));
-    assert_eq!(held(directory.path()).await, ["before"]);
+    assert_eq!(queued_ids(directory.path()).await, ["before"]);
 }
 
 #[tokio::test]
@@ -163,7 +166,10 @@ async fn a_second_signal_ends_it_at_once_and_loses_nothing() {
     connection.assert_status(&webhook, 202).await;
     let _unfinished = Unfinished::begin(&gateway, &order("unfinished")).await;
     gateway.signal(Signal::TERM).unwrap();
-    let status = timeout(DEADLINE, gateway.ended()).await.unwrap().unwrap();
+    let status = timeout(DEADLINE, gateway.wait()).await.unwrap().unwrap();
     assert_eq!(status.code(), Some(1));
-    assert_eq!(held(directory.path()).await, ["before", "while it drains"]);
+    assert_eq!(
+        queued_ids(directory.path()).await,
+        ["before", "while it drains"]
+    );
 }

@@ -28,7 +28,7 @@ use tokio::time::timeout;
 use crate::payloads::events::{github, small_event};
 use crate::payloads::site::{AppSite, SECRET};
 use crate::payloads::{DELIVER, LISTEN};
-use crate::world;
+use crate::setup;
 
 const HOST: &str = "hooks.example.test";
 /// The prefix of the keys of the source that [`delivery`] addresses.
@@ -71,7 +71,7 @@ fn rejected(reason: &str) -> String {
 }
 
 fn free_address() -> SocketAddr {
-    ([127, 0, 0, 1], world::port()).into()
+    ([127, 0, 0, 1], setup::port()).into()
 }
 
 /// Runs a command line, which may start with variables, and waits until `address` accepts connections.
@@ -117,14 +117,14 @@ fn delivery(headers: &[(&str, &str)]) -> Vec<u8> {
 async fn exchange(
     mut stream: impl AsyncRead + AsyncWrite + Unpin,
     request: &[u8],
-) -> Option<raw::Answer> {
+) -> Option<raw::RawResponse> {
     let mut response = Vec::new();
     // A server that rejects the request may reset the connection at any point.
     let _ = stream.write_all(request).await;
     let _ = stream.flush().await;
     let closed = timeout(DEADLINE, stream.read_to_end(&mut response)).await;
     assert!(closed.is_ok(), "the connection stays open");
-    raw::Answer::parse(&response).ok()
+    raw::RawResponse::parse(&response).ok()
 }
 
 /// Sends bytes from 127.0.0.`host` without TLS, and returns the status.

@@ -5,14 +5,14 @@
 use data_encoding::{BASE64URL_NOPAD, HEXLOWER};
 use hookgate_process::clock::{Clock as _, SystemClock};
 use hookgate_tests::gateway::Gateway;
-use hookgate_tests::provider::{Answer, Connection, Signed};
+use hookgate_tests::provider::{Connection, Response, Signed};
 use hookgate_tests::sign;
 use hookgate_tests::sign::{hmac_sha256, hmac_sha256_base64, hmac_sha256_hex};
 use hookgate_tests::site::Site;
 use ring::digest;
 use serde_json::{Value, json};
 
-use crate::world;
+use crate::setup;
 
 const KEY: &str = "00112233445566778899aabbccddeeff";
 const URL: &str = "https://hooks.example/in/acme";
@@ -20,7 +20,7 @@ const JSON: (&str, &str) = ("content-type", "application/json");
 const FORM: (&str, &str) = ("content-type", "application/x-www-form-urlencoded");
 
 fn site() -> Site {
-    Site::new(&world::head())
+    Site::new(&setup::head())
 }
 
 /// Adds a source that is named like its plugin, with [`KEY`] as its secret.
@@ -34,24 +34,24 @@ fn with(site: Site, plugin: &str, lines: &str) -> Site {
 async fn only_genuine_ones(gateway: &Gateway, status: u16, forged: &[Signed], genuine: &[Signed]) {
     let mut taken = Vec::new();
     for forged in forged {
-        let answer = gateway.send(forged).await;
-        if answer.status != status {
-            taken.push(format!("{forged:?}: {answer:?}"));
+        let response = gateway.send(forged).await;
+        if response.status != status {
+            taken.push(format!("{forged:?}: {response:?}"));
         }
     }
     assert!(taken.is_empty(), "{taken:#?}");
     for genuine in genuine {
-        let answer = gateway.send(genuine).await;
-        let is_new = answer.is_promise() && !answer.duplicate;
-        assert!(is_new, "{genuine:?}: {answer:?}");
+        let response = gateway.send(genuine).await;
+        let is_new = response.is_success() && !response.duplicate;
+        assert!(is_new, "{genuine:?}: {response:?}");
     }
     assert_eq!(gateway.queued().await.len(), genuine.len());
 }
 
 /// Sends a handshake and returns the string at the JSON pointer `pointer` in the response.
-async fn answered(gateway: &Gateway, handshake: Signed, pointer: &str) -> String {
-    let answer = gateway.send(&handshake).await;
-    let json: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
+async fn handshake_reply(gateway: &Gateway, handshake: Signed, pointer: &str) -> String {
+    let response = gateway.send(&handshake).await;
+    let json: Value = serde_json::from_slice(&response.body).unwrap_or_default();
     let found = json.pointer(pointer).and_then(Value::as_str);
     found.unwrap_or_default().to_owned()
 }
@@ -59,7 +59,7 @@ async fn answered(gateway: &Gateway, handshake: Signed, pointer: &str) -> String
 /// Four providers sign only the body, and also expect a challenge to be answered with its signature. A challenge that
 /// an attacker gets signed this way must never be accepted as an event body.
 #[tokio::test]
-async fn an_answer_to_a_handshake_signs_no_event() {
+async fn an_response_to_a_handshake_signs_no_event() {
     // A value that is a valid challenge for all four providers. It is also valid base64 text, as a Braintree body must
     // be.
     const CHOSEN: &str = "a00aa00aa00aa00aa00a";
@@ -79,7 +79,7 @@ async fn an_answer_to_a_handshake_signs_no_event() {
     };
 
     let token = Signed::get(&format!("acme/x-twitter?crc_token={CHOSEN}"), &[]);
-    let signature = answered(&gateway, token, "/response_token").await;
+    let signature = handshake_reply(&gateway, token, "/response_token").await;
     assert!(signature.starts_with("sha256="), "{signature:?}");
     forge(
         "x-twitter",
@@ -89,7 +89,7 @@ async fn an_answer_to_a_handshake_signs_no_event() {
 
     let body = json!({"eventType": "VERIFY", "data": {"challenge": CHOSEN}}).to_string();
     let challenge = Signed::post("acme/smartcar", &[JSON], body);
-    let signature = answered(&gateway, challenge, "/challenge").await;
+    let signature = handshake_reply(&gateway, challenge, "/challenge").await;
     assert_eq!(signature.len(), 64, "{signature:?}");
     forge("smartcar", ("sc-signature", &signature), CHOSEN.into());
 
@@ -98,17 +98,17 @@ async fn an_answer_to_a_handshake_signs_no_event() {
         &format!("acme/linkedin?challengeCode=hmacsha256%3D{CHOSEN}"),
         &[],
     );
-    let signature = answered(&gateway, challenge, "/challengeResponse").await;
+    let signature = handshake_reply(&gateway, challenge, "/challengeResponse").await;
     forge("linkedin", ("x-li-signature", &signature), CHOSEN.into());
 
-    let answer = gateway
+    let response = gateway
         .send(&Signed::get(
             &format!("acme/braintree?bt_challenge={CHOSEN}"),
             &[],
         ))
         .await;
-    let pair = String::from_utf8_lossy(&answer.body).replace('|', "%7C");
-    assert!(pair.starts_with("pk%7C"), "{answer:?}");
+    let pair = String::from_utf8_lossy(&response.body).replace('|', "%7C");
+    assert!(pair.starts_with("pk%7C"), "{response:?}");
     forge(
         "braintree",
         FORM,
@@ -129,7 +129,7 @@ async fn an_answer_to_a_handshake_signs_no_event() {
 /// Handshakes are unauthenticated and can be sent without end. A flood of them must not affect the source's real
 /// events.
 #[tokio::test]
-async fn a_flood_of_handshakes_is_told_to_come_again_and_events_pass() {
+async fn a_flood_of_handshakes_gets_a_retry_response_and_events_pass() {
     let gateway = with(site(), "slack", "").serve().await;
     let body = r#"{"type":"url_verification","challenge":"c"}"#;
     let signed = |body: &str| {
@@ -143,14 +143,14 @@ async fn a_flood_of_handshakes_is_told_to_come_again_and_events_pass() {
         Signed::post("acme/slack", &headers, body.to_owned())
     };
     let mut to = Connection::to(gateway.ingress);
-    let mut refused = 0;
+    let mut rejected = 0;
     for _ in 0..200 {
-        let answer = to.send(&signed(body)).await;
-        assert!([200, 429].contains(&answer.status), "{answer:?}");
-        refused += u32::from(answer.status == 429 && answer.retry_after.is_some());
+        let response = to.send(&signed(body)).await;
+        assert!([200, 429].contains(&response.status), "{response:?}");
+        rejected += u32::from(response.status == 429 && response.retry_after.is_some());
     }
     // The exact number of rejections depends on how long the requests took.
-    assert!(refused > 0, "all were answered");
+    assert!(rejected > 0, "all were answered");
     let event = r#"{"type":"event_callback","event_id":"Ev1","event":{"type":"message"}}"#;
     to.assert_status(&signed(event), 202).await;
     gateway.terminate().await.unwrap();
@@ -192,7 +192,7 @@ async fn signed_bytes_that_are_cut_elsewhere_are_no_event() {
 
 /// An attacker who omits the newer signature would only need to forge the older one, which covers less of the request.
 #[tokio::test]
-async fn an_older_signature_is_taken_only_where_the_source_says_so() {
+async fn an_older_signature_is_accepted_only_if_configured() {
     let old = "[tenants.acme.sources.old]\nplugin = \"hubspot\"\nsecrets.secret = [\"file:hubspot.secret.0.key\"]\n\
                public_url = \"https://hooks.example/in/acme/hubspot\"\noptions.older_signatures = \"true\"\n";
     let site = with(with(site(), "plivo", ""), "hubspot", old);
@@ -247,31 +247,35 @@ async fn an_unsigned_id_beside_a_signed_one_makes_no_second_event() {
         Signed::post("acme/gitlab", &headers, body)
     };
     gateway.assert_status(&with_key("a"), 202).await;
-    let answer = gateway.send(&with_key("b")).await;
-    assert_eq!((answer.status, answer.duplicate), (200, true), "{answer:?}");
+    let response = gateway.send(&with_key("b")).await;
+    assert_eq!(
+        (response.status, response.duplicate),
+        (200, true),
+        "{response:?}"
+    );
     gateway.terminate().await.unwrap();
 }
 
 /// A GitLab webhook that has both a token and a signing key sends both. An attacker who has seen the token only needs
 /// to omit the signature.
 #[tokio::test]
-async fn a_gitlab_source_that_takes_the_weaker_proof_beside_the_stronger_is_warned_of() {
+async fn a_gitlab_source_that_accepts_the_weaker_proof_beside_the_stronger_is_warned_of() {
     let both: [(&str, &[u8]); 2] = [
         ("secret", KEY.as_bytes()),
         ("signing_token", KEY.as_bytes()),
     ];
     let forms = "key_forms.signing_token = \"raw\"\n";
-    let says = async |secrets: &[(&str, &[u8])], option: &str| {
+    let message = async |secrets: &[(&str, &[u8])], option: &str| {
         let site = site().source("gitlab", "gitlab", secrets, &format!("{forms}{option}"));
-        let (is_taken, said) = site.check().await;
-        assert!(is_taken, "{said}");
-        said.contains("can leave the signature out and forge events")
+        let (is_accepted, output) = site.check().await;
+        assert!(is_accepted, "{output}");
+        output.contains("can leave the signature out and forge events")
     };
-    assert!(says(&both, "").await);
-    assert!(!says(&both[1..], "").await);
+    assert!(message(&both, "").await);
+    assert!(!message(&both[1..], "").await);
     for choice in ["true", "false"] {
         let option = format!("options.plain_token = \"{choice}\"\n");
-        assert!(!says(&both, &option).await, "{choice}");
+        assert!(!message(&both, &option).await, "{choice}");
     }
 }
 
@@ -279,7 +283,7 @@ async fn a_gitlab_source_that_takes_the_weaker_proof_beside_the_stronger_is_warn
 #[tokio::test]
 async fn a_token_is_in_no_message_wherever_the_delivery_carried_it() {
     let token = "t0ken/of+the tests&0123456789";
-    let places = [
+    let positions = [
         (
             "flutterwave-v3",
             "",
@@ -317,23 +321,27 @@ async fn a_token_is_in_no_message_wherever_the_delivery_carried_it() {
         ),
     ];
     let mut site = site();
-    for (name, place, ..) in &places {
-        let (plugin, lines) = match *place {
+    for (name, position, ..) in &positions {
+        let (plugin, lines) = match *position {
             "" => (*name, String::new()),
-            place => ("token", format!("options.token = \"{place}\"\n")),
+            position => ("token", format!("options.token = \"{position}\"\n")),
         };
         let secrets = [("secret", token.as_bytes())];
         site = site.source(name, plugin, &secrets, &lines);
     }
     let gateway = site.serve().await;
-    for (name, _, header, query, body) in &places {
+    for (name, _, header, query, body) in &positions {
         let delivery = Signed::post(&format!("acme/{name}{query}"), &[*header], body.clone());
-        let answer = gateway.send(&delivery).await;
+        let response = gateway.send(&delivery).await;
         let status = if *name == "flutterwave-v3" { 200 } else { 202 };
-        assert_eq!((answer.status, answer.duplicate), (status, false), "{name}");
+        assert_eq!(
+            (response.status, response.duplicate),
+            (status, false),
+            "{name}"
+        );
     }
     let events = gateway.queued().await;
-    assert_eq!(events.len(), places.len());
+    assert_eq!(events.len(), positions.len());
     let is_whole = |event: &Value| event["body"].as_str().unwrap().contains("a%40b+c");
     assert!(events.iter().any(is_whole), "more than the token is masked");
     for event in events {
@@ -350,7 +358,7 @@ async fn a_token_is_in_no_message_wherever_the_delivery_carried_it() {
 
 /// RFC 7515, 4.1.11: a recipient that does not understand a critical extension must reject the token.
 #[tokio::test]
-async fn a_token_with_an_unknown_critical_extension_is_refused() {
+async fn a_token_with_an_unknown_critical_extension_is_rejected() {
     let options = "options.token = \"header:X-Plain\"\noptions.algorithms = \"HS256\"\noptions.id = \"claim:/jti\"\n";
     let gateway = with(site(), "jwt", options).serve().await;
     let token = |header: &Value, id: &str| {

@@ -16,19 +16,19 @@ use hookgate_tests::provider::Connection;
 use rustix::process::Signal;
 use serde_json::json;
 
-use crate::world;
+use crate::setup;
 
 const OLD: &str = "hush-the-secret-before-it";
 const NEW: &str = "hush-the-secret-after-it";
 
 /// Returns a configuration with tenants `t0`, `t1`, …, each with one source whose secret is the corresponding reference
-/// in `places`.
-fn config(places: &[&str]) -> String {
-    let source = |(n, place): (usize, &&str)| {
-        world::orders(&format!("t{n}"), "orders", "X").replace("env:X", place)
+/// in `references`.
+fn config(references: &[&str]) -> String {
+    let source = |(n, reference): (usize, &&str)| {
+        setup::orders(&format!("t{n}"), "orders", "X").replace("env:X", reference)
     };
-    let sources: String = places.iter().enumerate().map(source).collect();
-    let head = world::head().replace("[admin]\nlisten = \"127.0.0.1:0\"\n", "");
+    let sources: String = references.iter().enumerate().map(source).collect();
+    let head = setup::head().replace("[admin]\nlisten = \"127.0.0.1:0\"\n", "");
     format!(
         "{head}watch = \"100ms\"\n[aws]\nsecret_refresh = \"100ms\"\n[admin]\nlisten = \"127.0.0.1:0\"\n{sources}"
     )
@@ -38,34 +38,39 @@ async fn status(gateway: &Gateway, tenant: usize, secret: &str) -> u16 {
     let (source, id) = (format!("t{tenant}/orders"), fastrand::u64(..).to_string());
     let (mut to, order) = (
         Connection::to(gateway.ingress),
-        world::order(&source, secret, &id, "c", ""),
+        setup::order(&source, secret, &id, "c", ""),
     );
     to.send(&order).await.status
 }
 
-async fn comes_to_take(gateway: &Gateway, tenant: usize, secret: &str) {
-    let what = format!("t{tenant} takes {secret}");
-    until(&what, async || status(gateway, tenant, secret).await == 202).await;
+async fn until_accepts(gateway: &Gateway, tenant: usize, secret: &str) {
+    let description = format!("t{tenant} takes {secret}");
+    until(&description, async || {
+        status(gateway, tenant, secret).await == 202
+    })
+    .await;
 }
 
 async fn recovers(gateway: &Gateway) {
     until("all is well again", async || {
-        let says = gateway.readiness().await;
-        says["ready"] == true && says["troubles"] == json!([]) && says["refused_change"].is_null()
+        let readiness = gateway.readiness().await;
+        readiness["ready"] == true
+            && readiness["troubles"] == json!([])
+            && readiness["refused_change"].is_null()
     })
     .await;
     gateway.assert_metric("hookgate_refresh_troubles", 0).await;
 }
 
 #[tokio::test]
-async fn half_an_object_is_taken_neither_while_serving_nor_at_a_restart() {
+async fn half_an_object_is_accepted_neither_while_serving_nor_at_a_restart() {
     let aws = Account::new().await;
     let (one, two) = (config(&["env:SECRET"]), config(&["env:SECRET"; 2]));
     aws.upload(&one).await;
     let mut gateway = aws.serve().await;
     assert_eq!(status(&gateway, 1, OLD).await, 404);
     aws.upload(&two).await;
-    comes_to_take(&gateway, 1, OLD).await;
+    until_accepts(&gateway, 1, OLD).await;
     for (half, why) in [
         (&two[..two.len() - 5], "invalid TOML"),
         (&two[..two.rfind("secrets.").unwrap()], "/t1/orders: "),
@@ -74,11 +79,11 @@ async fn half_an_object_is_taken_neither_while_serving_nor_at_a_restart() {
         ("", "hookgate.toml: error: the S3 object is empty"),
     ] {
         aws.upload(half).await;
-        assert!(aws.tells(&gateway, "refused_change", why).await);
+        assert!(aws.reports(&gateway, "refused_change", why).await);
         assert_eq!(status(&gateway, 1, OLD).await, 202, "{why}");
         gateway.kill().await.unwrap();
         gateway = aws.serve().await;
-        assert!(aws.tells(&gateway, "refused_change", why).await);
+        assert!(aws.reports(&gateway, "refused_change", why).await);
         assert_eq!(status(&gateway, 1, OLD).await, 202, "restarted: {why}");
     }
     aws.upload(&format!("# begin\n{}# end\n", config(&[])))
@@ -88,7 +93,7 @@ async fn half_an_object_is_taken_neither_while_serving_nor_at_a_restart() {
 }
 
 #[tokio::test]
-async fn the_last_good_object_serves_while_s3_is_away_or_slow() {
+async fn the_last_good_object_serves_while_s3_is_unavailable_or_slow() {
     let aws = Account::new().await;
     aws.expect("serve", 78, "there is no such object").await;
     aws.upload(&"#".repeat((16 << 20) + 1)).await;
@@ -121,17 +126,17 @@ async fn the_last_good_object_serves_while_s3_is_away_or_slow() {
         (Fault::CutBefore, "is unreachable"),
     ] {
         aws.proxy.set(Plan::always(fault));
-        assert!(aws.tells(&gateway, "troubles", why).await);
+        assert!(aws.reports(&gateway, "troubles", why).await);
         assert_eq!(status(&gateway, 0, OLD).await, 202, "{why}");
     }
     gateway.kill().await.unwrap();
     let gateway = aws.serve().await;
-    assert!(aws.tells(&gateway, "troubles", OBJECT).await);
+    assert!(aws.reports(&gateway, "troubles", OBJECT).await);
     gateway.assert_metric("hookgate_refresh_troubles", 1).await;
     assert_eq!(status(&gateway, 0, OLD).await, 202);
     aws.upload(&config(&["env:SECRET"; 2])).await;
     aws.proxy.set(Plan::healthy());
-    comes_to_take(&gateway, 1, OLD).await;
+    until_accepts(&gateway, 1, OLD).await;
     recovers(&gateway).await;
 
     gateway.kill().await.unwrap();
@@ -141,7 +146,7 @@ async fn the_last_good_object_serves_while_s3_is_away_or_slow() {
     command.env("HOOKGATE_CONFIG_CACHE", "file/copies");
     let gateway = Gateway::launch(command, aws.directory.path()).await;
     assert!(
-        aws.tells(&gateway, "troubles", "set HOOKGATE_CONFIG_CACHE")
+        aws.reports(&gateway, "troubles", "set HOOKGATE_CONFIG_CACHE")
             .await
     );
     std::fs::remove_file(in_the_way).unwrap();
@@ -159,7 +164,7 @@ async fn secrets_come_from_another_region_only_after_a_restart() {
     aws.region = "us-east-1";
     let moved = config(&["ssm:/a", "env:SECRET"]).replace("[aws]", "[aws]\nregion = \"eu-west-1\"");
     aws.upload(&moved).await;
-    comes_to_take(&gateway, 1, OLD).await;
+    until_accepts(&gateway, 1, OLD).await;
     aws.logs("changes in [aws] take effect at the next start")
         .await;
     assert_eq!(status(&gateway, 0, OLD).await, 202);
@@ -168,7 +173,7 @@ async fn secrets_come_from_another_region_only_after_a_restart() {
 }
 
 #[tokio::test]
-async fn a_broken_secret_keeps_its_last_value_and_holds_up_no_other_rotation() {
+async fn a_broken_secret_keeps_its_last_value_and_blocks_no_other_rotation() {
     let aws = Account::new().await;
     let of = |value: &str| json!({ "Name": "a", "SecretId": "a", "SecretString": json!({ "k": value }).to_string() });
     aws.secrets_manager("CreateSecret", of(OLD)).await;
@@ -177,13 +182,13 @@ async fn a_broken_secret_keeps_its_last_value_and_holds_up_no_other_rotation() {
     let gateway = aws.serve().await;
     assert_eq!(status(&gateway, 0, OLD).await, 202);
     aws.secrets_manager("PutSecretValue", of(NEW)).await;
-    comes_to_take(&gateway, 0, NEW).await;
+    until_accepts(&gateway, 0, NEW).await;
     assert_eq!(status(&gateway, 0, OLD).await, 401);
 
     aws.upload(&config(&["secretsmanager:a#k", "ssm:/b", "ssm:/c"]))
         .await;
     assert!(
-        aws.tells(
+        aws.reports(
             &gateway,
             "refused_change",
             "ssm:/c: there is no such secret"
@@ -210,17 +215,17 @@ async fn a_broken_secret_keeps_its_last_value_and_holds_up_no_other_rotation() {
         ),
     ] {
         aws.secrets_manager(operation, input).await;
-        assert!(aws.tells(&gateway, "troubles", why).await);
+        assert!(aws.reports(&gateway, "troubles", why).await);
         let rotated = format!("{NEW}{}", fastrand::u64(..));
         aws.put_parameter("/b", &rotated).await;
-        comes_to_take(&gateway, 1, &rotated).await;
+        until_accepts(&gateway, 1, &rotated).await;
         assert_eq!(status(&gateway, 0, NEW).await, 202, "{why}");
     }
     aws.secrets_manager("RestoreSecret", json!({ "SecretId": "a" }))
         .await;
     aws.secrets_manager(put, of(OLD)).await;
     aws.put_parameter("/c", OLD).await;
-    comes_to_take(&gateway, 2, OLD).await;
+    until_accepts(&gateway, 2, OLD).await;
     recovers(&gateway).await;
 
     aws.upload(&config(&["secretsmanager:a"])).await;
@@ -249,20 +254,20 @@ async fn a_gateway_is_not_ready_before_it_has_its_secrets_and_stays_ready_after(
     .await;
     let gateway = aws.serve().await;
     assert!(
-        !aws.tells(&gateway, "troubles", "ssm:/a: AccessDenied")
+        !aws.reports(&gateway, "troubles", "ssm:/a: AccessDenied")
             .await
     );
     assert_eq!(status(&gateway, 0, OLD).await, 503);
     aws.proxy.set(Plan::healthy());
-    comes_to_take(&gateway, 0, OLD).await;
+    until_accepts(&gateway, 0, OLD).await;
     assert!(
-        aws.tells(&gateway, "troubles", "ssm:/missing: there is no such")
+        aws.reports(&gateway, "troubles", "ssm:/missing: there is no such")
             .await
     );
     aws.proxy
         .set(Plan::always(Fault::aws(400, "ThrottlingException")).on("GetParameters"));
     assert!(
-        aws.tells(&gateway, "troubles", "ssm:/missing: Throttling")
+        aws.reports(&gateway, "troubles", "ssm:/missing: Throttling")
             .await
     );
     assert_eq!(status(&gateway, 0, OLD).await, 202);
@@ -283,7 +288,7 @@ async fn a_gateway_is_ready_without_the_secret_of_its_history_and_records_once_i
                 .on("GetParameter"),
         );
         let gateway = aws.serve().await;
-        assert!(aws.tells(&gateway, "troubles", "ssm:/database").await);
+        assert!(aws.reports(&gateway, "troubles", "ssm:/database").await);
         assert_eq!(status(&gateway, 0, OLD).await, 202);
         aws.proxy.set(Plan::healthy());
         let is_recorded = async || {
@@ -300,16 +305,16 @@ async fn a_gateway_is_ready_without_the_secret_of_its_history_and_records_once_i
 #[tokio::test]
 async fn parameters_are_read_by_tens_and_at_a_hangup_and_health_needs_no_aws() {
     let aws = Account::new().await;
-    let places: Vec<_> = (0..25).map(|n| format!("ssm:/p/{n}")).collect();
-    for place in &places {
-        aws.put_parameter(&place[4..], OLD).await;
+    let references: Vec<_> = (0..25).map(|n| format!("ssm:/p/{n}")).collect();
+    for reference in &references {
+        aws.put_parameter(&reference[4..], OLD).await;
     }
     let admin = format!(
         "[admin]\ntoken = \"ssm:/p/0\"\nlisten = \"127.0.0.1:{}\"",
-        world::port()
+        setup::port()
     );
     let text =
-        config(&places.iter().map(String::as_str).collect::<Vec<_>>()).replace("100ms", "0s");
+        config(&references.iter().map(String::as_str).collect::<Vec<_>>()).replace("100ms", "0s");
     aws.upload(&text.replace("[admin]\nlisten = \"127.0.0.1:0\"", &admin))
         .await;
     let gateway = aws.serve().await;

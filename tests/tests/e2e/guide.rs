@@ -8,7 +8,7 @@ use hookgate_tests::gateway::{self, Gateway};
 use hookgate_tests::poll::until;
 use tokio::process::Command;
 
-use crate::world::{self, blocks, port};
+use crate::setup::{self, blocks, port};
 
 const GUIDE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/guides/plugins.md");
 
@@ -24,19 +24,19 @@ async fn run(block: &str, directory: &Path) -> Output {
     shell
         .args(["-eu", "-o", "pipefail", "-c", block])
         .env("PATH", format!("{}:{path}", binaries.display()))
-        .env("CARGO_TARGET_DIR", world::PLUGIN_CRATES)
+        .env("CARGO_TARGET_DIR", setup::PLUGIN_CRATES)
         .current_dir(directory)
         .kill_on_drop(true);
     shell.output().await.expect("bash runs")
 }
 
-fn said(output: &Output) -> String {
+fn output_text(output: &Output) -> String {
     String::from_utf8_lossy(&[output.stdout.as_slice(), &output.stderr].concat()).into_owned()
 }
 
 /// Returns a configuration with listeners on these ports. Both `hookgate send` and the gateway read it.
 fn config(ingress: u16, admin: u16) -> String {
-    world::head()
+    setup::head()
         .replace("directory = \"plugins\"\n", "")
         .replacen("127.0.0.1:0", &format!("127.0.0.1:{ingress}"), 1)
         .replacen("127.0.0.1:0", &format!("127.0.0.1:{admin}"), 1)
@@ -54,7 +54,7 @@ async fn every_command_of_the_guide_works_and_ends_in_accepted_deliveries() {
         guide.lines().count() < 140 && guide.len() < page.len(),
         "the guide is longer than a page"
     );
-    let at = world::directory();
+    let at = setup::directory();
     let file = at.path().join("hookgate.toml");
     fs::write(file, config(port(), port())).expect("a configuration");
     let gateway = Gateway::serve(at.path(), &[]).await;
@@ -70,7 +70,7 @@ async fn every_command_of_the_guide_works_and_ends_in_accepted_deliveries() {
             continue;
         }
         let output = run(block, at.path()).await;
-        assert!(output.status.success(), "{block}\n{}", said(&output));
+        assert!(output.status.success(), "{block}\n{}", output_text(&output));
     }
     let events = gateway.queued().await;
     for source in ["/shop/acme", "/shop/lighthouse"] {

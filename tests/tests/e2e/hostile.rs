@@ -17,37 +17,37 @@ use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use crate::world::{self, SECRET};
+use crate::setup::{self, SECRET};
 
 const MIB: usize = 1 << 20;
 
 /// Starts a gateway with the lines `server` added to its `[server]` section, and warms it up with one delivery.
 async fn gateway(server: &str) -> (TempDir, Gateway) {
-    let head = world::head().replace("[server]\n", &format!("[server]\n{server}\n"));
-    let config = head + &world::orders("acme", "orders", "SECRET");
-    let directory = world::configured(&config);
-    let gateway = world::serve(directory.path()).await;
+    let head = setup::head().replace("[server]\n", &format!("[server]\n{server}\n"));
+    let config = head + &setup::orders("acme", "orders", "SECRET");
+    let directory = setup::configured(&config);
+    let gateway = setup::serve(directory.path()).await;
     assert_eq!(status(&gateway, "warm").await, 202);
     (directory, gateway)
 }
 
 fn order(id: &str) -> Signed {
-    world::order("acme/orders", SECRET, id, "c-1", "note")
+    setup::order("acme/orders", SECRET, id, "c-1", "note")
 }
 
 /// Sends a valid delivery on a new connection and returns the response status.
 async fn status(gateway: &Gateway, id: &str) -> u16 {
     let mut connection = Connection::to(gateway.ingress);
-    let answer = timeout(DEADLINE, connection.deliver(&order(id))).await;
-    answer
-        .expect("an answer in time")
-        .expect("an answer")
+    let response = timeout(DEADLINE, connection.deliver(&order(id))).await;
+    response
+        .expect("a response in time")
+        .expect("a response")
         .status
 }
 
 /// Opens and resets HTTP/2 streams until the gateway closes the connection. Returns the frames received and the number
 /// of streams sent.
-async fn reset_rapidly(gateway: &Gateway, at_most: u32) -> (Vec<Frame>, u32) {
+async fn reset_rapidly(gateway: &Gateway, limit: u32) -> (Vec<Frame>, u32) {
     let stream = TcpStream::connect(gateway.ingress)
         .await
         .expect("a connection");
@@ -55,7 +55,7 @@ async fn reset_rapidly(gateway: &Gateway, at_most: u32) -> (Vec<Frame>, u32) {
     let sending = async move {
         let mut bytes = frames::opening();
         let mut sent = 0;
-        while sent < at_most {
+        while sent < limit {
             for number in sent..sent + 100 {
                 bytes.extend(frames::request(2 * number + 1, "/in/acme/orders"));
                 bytes.extend(frames::reset(2 * number + 1));
@@ -70,13 +70,13 @@ async fn reset_rapidly(gateway: &Gateway, at_most: u32) -> (Vec<Frame>, u32) {
         (sent, to)
     };
     let reading = async move {
-        let mut said = Vec::new();
-        let _ = from.read_to_end(&mut said).await;
-        frames::read(&said)
+        let mut output = Vec::new();
+        let _ = from.read_to_end(&mut output).await;
+        frames::read(&output)
     };
     let both = timeout(DEADLINE, async { tokio::join!(reading, sending) }).await;
-    let (said, (sent, _)) = both.expect("the gateway closes the connection");
-    (said, sent)
+    let (output, (sent, _)) = both.expect("the gateway closes the connection");
+    (output, sent)
 }
 
 #[tokio::test]
@@ -84,8 +84,8 @@ async fn a_client_that_opens_and_resets_streams_rapidly_is_cut_off_and_others_ar
     const STREAMS: u32 = 1_000_000;
     let (_directory, gateway) = gateway("").await;
     // Send few enough streams that the gateway reads them all. Otherwise a TCP reset could discard its GOAWAY frame.
-    let (said, _) = reset_rapidly(&gateway, 100).await;
-    let goaway = said.iter().find_map(Frame::goaway);
+    let (output, _) = reset_rapidly(&gateway, 100).await;
+    let goaway = output.iter().find_map(Frame::goaway);
     let (last, code) = goaway.expect("the client is told why");
     assert_eq!(code, frames::ENHANCE_YOUR_CALM);
     assert!(last < 200, "{last} is no stream that was opened");
@@ -94,9 +94,9 @@ async fn a_client_that_opens_and_resets_streams_rapidly_is_cut_off_and_others_ar
         let id = format!("good-{round}");
         let (attack, good) = tokio::join!(reset_rapidly(&gateway, STREAMS), status(&gateway, &id));
         assert_eq!(good, 202, "in round {round}");
-        let (said, sent) = attack;
+        let (output, sent) = attack;
         assert!(sent < STREAMS, "it was let do all that it wanted");
-        if let Some((last, code)) = said.iter().find_map(Frame::goaway) {
+        if let Some((last, code)) = output.iter().find_map(Frame::goaway) {
             assert_eq!(code, frames::ENHANCE_YOUR_CALM, "in round {round}");
             let begun = last.div_ceil(2);
             assert!(begun < 1000, "{begun} streams of one connection were begun");
@@ -127,7 +127,7 @@ async fn streams_that_are_reset_once_they_are_read_leave_nothing_behind() {
         let begun = streams
             .clone()
             .flat_map(|n| frames::upload(n, "/in/acme/orders", 60_000));
-        for (bytes, holds) in [
+        for (bytes, condition) in [
             (begun.collect::<Vec<_>>(), 100 * each),
             (streams.flat_map(frames::reset).collect(), 0),
         ] {
@@ -137,7 +137,7 @@ async fn streams_that_are_reset_once_they_are_read_leave_nothing_behind() {
                 .expect("the gateway reads on");
             until(
                 "the streams have their memory, or gave it back",
-                async || gateway.metric("hookgate_in_flight_bytes").await.ok() == Some(holds),
+                async || gateway.metric("hookgate_in_flight_bytes").await.ok() == Some(condition),
             )
             .await;
         }
@@ -149,7 +149,7 @@ async fn streams_that_are_reset_once_they_are_read_leave_nothing_behind() {
 
 /// The way in which a malicious client keeps a connection open.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Way {
+enum SlowClient {
     /// Sends nothing.
     Silent,
     /// Stops in the middle of the request headers.
@@ -162,16 +162,16 @@ enum Way {
     EndlessBody,
 }
 
-const WAYS: [Way; 5] = [
-    Way::Silent,
-    Way::HalfHead,
-    Way::HalfBody,
-    Way::EndlessHead,
-    Way::EndlessBody,
+const SLOW_CLIENTS: [SlowClient; 5] = [
+    SlowClient::Silent,
+    SlowClient::HalfHead,
+    SlowClient::HalfBody,
+    SlowClient::EndlessHead,
+    SlowClient::EndlessBody,
 ];
 
-impl Way {
-    fn begins(self) -> Vec<u8> {
+impl SlowClient {
+    fn first_bytes(self) -> Vec<u8> {
         const LINE: &str = "POST /in/acme/orders HTTP/1.1\r\nhost: gateway\r\n";
         match self {
             Self::Silent => Vec::new(),
@@ -185,7 +185,7 @@ impl Way {
     }
 
     /// Returns the bytes that this client sends repeatedly, if any.
-    fn goes_on(self) -> Option<Vec<u8>> {
+    fn next_bytes(self) -> Option<Vec<u8>> {
         match self {
             Self::EndlessHead => Some(vec![b'x'; 4096]),
             Self::EndlessBody => Some([b"1000\r\n", &[b'x'; 4096][..], b"\r\n"].concat()),
@@ -195,7 +195,7 @@ impl Way {
 
     /// Returns the status codes that this client may get before the connection is closed. An empty string means no
     /// response.
-    fn may_get(self) -> &'static [&'static str] {
+    fn allowed_statuses(self) -> &'static [&'static str] {
         match self {
             Self::Silent | Self::HalfHead => &["", "408"],
             Self::HalfBody => &["408", "503"],
@@ -206,29 +206,29 @@ impl Way {
 }
 
 /// Opens a connection. The returned future holds it until the gateway closes it, and yields the response status.
-async fn hold(gateway: &Gateway, way: Way) -> impl Future<Output = String> + use<> {
+async fn open_slow(gateway: &Gateway, kind: SlowClient) -> impl Future<Output = String> + use<> {
     let mut stream = TcpStream::connect(gateway.ingress)
         .await
         .expect("a connection");
     stream
-        .write_all(&way.begins())
+        .write_all(&kind.first_bytes())
         .await
         .expect("the beginning is taken");
     async move {
         let (mut from, mut to) = stream.split();
         let sending = async {
-            if let Some(more) = way.goes_on() {
+            if let Some(more) = kind.next_bytes() {
                 while to.write_all(&more).await.is_ok() {}
             }
             std::future::pending::<()>().await;
         };
-        let mut said = Vec::new();
+        let mut output = Vec::new();
         tokio::select! {
-            _ = from.read_to_end(&mut said) => {}
+            _ = from.read_to_end(&mut output) => {}
             () = sending => {}
         }
-        let said = String::from_utf8_lossy(&said);
-        said.split(' ').nth(1).unwrap_or_default().to_owned()
+        let output = String::from_utf8_lossy(&output);
+        output.split(' ').nth(1).unwrap_or_default().to_owned()
     }
 }
 
@@ -250,11 +250,13 @@ async fn a_thousand_slow_and_endless_connections_cost_little_and_keep_nobody_out
     let (_directory, gateway) = gateway(server).await;
     let gateway = Arc::new(gateway);
     let before = gateway.memory().expect("its memory");
-    let mut held = JoinSet::new();
-    let (endless, slow): (Vec<Way>, _) = WAYS.into_iter().partition(|way| way.goes_on().is_some());
-    for way in slow.repeat(EACH) {
-        let closed = hold(&gateway, way).await;
-        held.spawn(async move { (way, timeout(DEADLINE, closed).await) });
+    let mut queued = JoinSet::new();
+    let (endless, slow): (Vec<SlowClient>, _) = SLOW_CLIENTS
+        .into_iter()
+        .partition(|kind| kind.next_bytes().is_some());
+    for kind in slow.repeat(EACH) {
+        let closed = open_slow(&gateway, kind).await;
+        queued.spawn(async move { (kind, timeout(DEADLINE, closed).await) });
     }
     // Open the slow connections before starting the endless clients, which use up the CPU. The slow connections must
     // all be open at the same time, and they soon time out.
@@ -267,7 +269,7 @@ async fn a_thousand_slow_and_endless_connections_cost_little_and_keep_nobody_out
     })
     .await;
     // Allow for the body memory budget plus 32 KiB per connection.
-    let bound = 8 * MIB + WAYS.len() * EACH * (32 << 10);
+    let bound = 8 * MIB + SLOW_CLIENTS.len() * EACH * (32 << 10);
     let others_are_served = async |when: &str| {
         assert_eq!(status(&gateway, when).await, 202);
         let more = gateway.memory().expect("its memory").saturating_sub(before);
@@ -277,17 +279,17 @@ async fn a_thousand_slow_and_endless_connections_cost_little_and_keep_nobody_out
         );
     };
     others_are_served("slow").await;
-    for way in endless.repeat(EACH) {
-        let closed = hold(&gateway, way).await;
-        held.spawn(async move { (way, timeout(DEADLINE, closed).await) });
+    for kind in endless.repeat(EACH) {
+        let closed = open_slow(&gateway, kind).await;
+        queued.spawn(async move { (kind, timeout(DEADLINE, closed).await) });
     }
     others_are_served("endless").await;
-    while let Some(ended) = held.join_next().await {
-        let (way, said) = ended.expect("a client");
-        let said = said.expect("the gateway closes every connection");
+    while let Some(exit) = queued.join_next().await {
+        let (kind, output) = exit.expect("a client");
+        let output = output.expect("the gateway closes every connection");
         assert!(
-            way.may_get().contains(&said.as_str()),
-            "{way:?} was told {said:?}"
+            kind.allowed_statuses().contains(&output.as_str()),
+            "{kind:?} was told {output:?}"
         );
     }
     assert_eq!(status(&gateway, "afterwards").await, 202);
@@ -300,32 +302,32 @@ async fn idle(gateway: &Gateway, count: usize) -> Vec<TcpStream> {
         let mut stream = TcpStream::connect(gateway.ingress)
             .await
             .expect("a connection");
-        let asked = stream.write_all(b"HEAD /in/acme/none HTTP/1.1\r\nhost: gateway\r\n\r\n");
-        asked.await.expect("it is taken");
-        let answered = timeout(DEADLINE, stream.read(&mut [0; 512])).await;
-        assert_ne!(answered.expect("in time").expect("an answer"), 0);
+        let request = stream.write_all(b"HEAD /in/acme/none HTTP/1.1\r\nhost: gateway\r\n\r\n");
+        request.await.expect("it is taken");
+        let responded = timeout(DEADLINE, stream.read(&mut [0; 512])).await;
+        assert_ne!(responded.expect("in time").expect("a response"), 0);
         open.push(stream);
     }
     open
 }
 
 #[tokio::test]
-async fn ten_thousand_idle_connections_cost_little_and_make_room_for_the_next() {
-    const MOST: usize = 10_000;
+async fn ten_thousand_idle_connections_are_cheap_and_are_evicted_for_new_ones() {
+    const LIMIT: usize = 10_000;
     raise_file_limit();
     let (_directory, gateway) = gateway("").await;
     let before = gateway.memory().expect("its memory");
-    let open = idle(&gateway, MOST + 200).await;
+    let open = idle(&gateway, LIMIT + 200).await;
     let more = gateway.memory().expect("its memory").saturating_sub(before);
     assert_eq!(status(&gateway, "more").await, 202);
-    assert!(more < MOST * (32 << 10), "{more} bytes more than before");
+    assert!(more < LIMIT * (32 << 10), "{more} bytes more than before");
     drop(open);
 }
 
 #[tokio::test]
-async fn where_files_run_out_idle_connections_make_room_too() {
-    let config = world::head() + &world::orders("acme", "orders", "SECRET");
-    let directory = world::configured(&config);
+async fn idle_connections_are_evicted_when_file_descriptors_run_out() {
+    let config = setup::head() + &setup::orders("acme", "orders", "SECRET");
+    let directory = setup::configured(&config);
     let mut command = tokio::process::Command::new("sh");
     command
         .args(["-c", "ulimit -n 164 && exec \"$0\" serve"])

@@ -12,7 +12,7 @@ use ring::rand::SystemRandom;
 use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair};
 use serde_json::{Value, json};
 
-use crate::world;
+use crate::setup;
 
 const JSON: (&str, &str) = ("content-type", "application/json");
 
@@ -38,9 +38,9 @@ fn token(key: &KeyPair, header: &Value, payload: &str) -> [String; 3] {
 }
 
 async fn gateway(source: &str, public_key: &str) -> (Gateway, tempfile::TempDir) {
-    let config = world::head() + "\n[tenants.acme.sources.jose]\nplugin = \"jwt\"\n" + source;
-    let directory = world::configured(&config);
-    let plugin = world::plugin("jwt");
+    let config = setup::head() + "\n[tenants.acme.sources.jose]\nplugin = \"jwt\"\n" + source;
+    let directory = setup::configured(&config);
+    let plugin = setup::plugin("jwt");
     let beside = directory.path().join("plugins/jwt.wasm");
     std::os::unix::fs::symlink(plugin, beside).unwrap();
     let started = Gateway::start(directory.path(), &[("KEY", public_key)]).await;
@@ -50,12 +50,12 @@ async fn gateway(source: &str, public_key: &str) -> (Gateway, tempfile::TempDir)
 /// Sends each delivery and checks the response status and the duplicate flag.
 async fn deliver(gateway: &Gateway, all: &[(&str, Signed, (u16, bool))]) {
     let mut to = Connection::to(gateway.ingress);
-    for (what, signed, expected) in all {
-        let answer = to.send(signed).await;
+    for (description, signed, expected) in all {
+        let response = to.send(signed).await;
         assert_eq!(
-            (answer.status, answer.duplicate),
+            (response.status, response.duplicate),
             *expected,
-            "{what}: {answer:?}"
+            "{description}: {response:?}"
         );
     }
 }

@@ -15,7 +15,7 @@ use hookgate_process::clock::{Clock as _, SystemClock};
 use hookgate_tests::assert::assert_contains;
 use hookgate_tests::gateway::{self, Gateway};
 use hookgate_tests::poll::until;
-use hookgate_tests::provider::{Answer, Connection, Signed};
+use hookgate_tests::provider::{Connection, Response, Signed};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 use ring::rand::SystemRandom;
 use ring::signature::{RSA_PKCS1_SHA256, RsaKeyPair};
@@ -26,7 +26,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 
-use crate::{develop, world};
+use crate::{develop, setup};
 
 const HOST: &str = "sns.eu-west-1.amazonaws.com";
 /// Certificate paths in the format that SNS uses.
@@ -49,12 +49,12 @@ const FORGEABLE: &str = "anybody with a Google Cloud project can forge events";
 
 /// The documents that a mock provider host serves, by path, and the paths that were requested.
 #[derive(Default)]
-struct KeySite {
+struct KeyServer {
     documents: Mutex<HashMap<String, (u16, String)>>,
-    asked: Mutex<Vec<String>>,
+    requests: Mutex<Vec<String>>,
 }
 
-impl KeySite {
+impl KeyServer {
     fn has(&self, path: &str, status: u16, document: &str) {
         self.documents
             .lock()
@@ -62,20 +62,20 @@ impl KeySite {
             .insert(path.into(), (status, document.into()));
     }
 
-    fn asked(&self, path: &str) -> usize {
-        self.asked
+    fn requests(&self, path: &str) -> usize {
+        self.requests
             .lock()
             .unwrap()
             .iter()
-            .filter(|asked| *asked == path)
+            .filter(|requests| *requests == path)
             .count()
     }
 
-    fn answer(&self, head: &str) -> String {
+    fn respond(&self, head: &str) -> String {
         let path = head.split(' ').nth(1).unwrap_or_default().to_owned();
         let found = self.documents.lock().unwrap().get(&path).cloned();
         let (status, document) = found.unwrap_or((404, String::new()));
-        self.asked.lock().unwrap().push(path);
+        self.requests.lock().unwrap().push(path);
         format!(
             "HTTP/1.1 {status} X\r\ncontent-length: {}\r\nconnection: close\r\n\r\n{document}",
             document.len()
@@ -84,7 +84,7 @@ impl KeySite {
 }
 
 /// Starts a mock HTTPS server for `host`. Returns its address and the PEM certificate of its authority.
-async fn serve(host: &str, site: Arc<KeySite>) -> (std::net::SocketAddr, String) {
+async fn serve(host: &str, site: Arc<KeyServer>) -> (std::net::SocketAddr, String) {
     let mut params = CertificateParams::new(Vec::new()).unwrap();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     let authority = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
@@ -115,8 +115,8 @@ async fn serve(host: &str, site: Arc<KeySite>) -> (std::net::SocketAddr, String)
                 };
                 let mut head = vec![0; 4096];
                 let length = stream.read(&mut head).await.unwrap_or(0);
-                let answer = site.answer(&String::from_utf8_lossy(&head[..length]));
-                let _ = stream.write_all(answer.as_bytes()).await;
+                let response = site.respond(&String::from_utf8_lossy(&head[..length]));
+                let _ = stream.write_all(response.as_bytes()).await;
                 let _ = stream.shutdown().await;
             });
         }
@@ -185,42 +185,42 @@ fn at(path: &str) -> String {
 }
 
 /// Starts a gateway with an SNS source that fetches certificates from the mock server.
-async fn gateway(sns: &Arc<KeySite>) -> (Gateway, tempfile::TempDir) {
+async fn gateway(sns: &Arc<KeyServer>) -> (Gateway, tempfile::TempDir) {
     let (address, authority) = serve(HOST, Arc::clone(sns)).await;
     let config = format!(
         "{}\n[fetch]\ncertificate_authorities = \"authority.pem\"\naddresses.\"{HOST}\" = \"{address}\"\n\n\
          [tenants.acme.sources.sns]\nplugin = \"aws-sns\"\nkey_hosts = [\"{HOST}\"]\noptions.topics = \"{TOPICS}\"\n\
          max_age = \"23days\"\n",
-        world::head()
+        setup::head()
     );
-    let directory = world::configured(&config);
+    let directory = setup::configured(&config);
     fs::write(directory.path().join("authority.pem"), authority).unwrap();
     let link = directory.path().join("plugins/aws-sns.wasm");
-    std::os::unix::fs::symlink(world::plugin("aws-sns"), link).unwrap();
+    std::os::unix::fs::symlink(setup::plugin("aws-sns"), link).unwrap();
     (Gateway::serve(directory.path(), &[]).await, directory)
 }
 
 #[tokio::test]
 async fn plugin_test_fetches_the_certificate_of_a_recorded_delivery() {
-    let sns = Arc::new(KeySite::default());
+    let sns = Arc::new(KeyServer::default());
     sns.has(GOOD, 200, CERTIFICATE);
     let (gateway, directory) = gateway(&sns).await;
     let (here, to) = (directory.path(), format!("--to http://{}", gateway.ingress));
     let (_recorder, recorder) = develop::record(here, &to).await;
     let signed = notification("n-1", &at(GOOD));
-    let answer = Connection::to(recorder).send(&signed).await;
-    assert_eq!(answer.status, 202);
-    let (code, said) = develop::said(here, "plugin test aws-sns --vectors deliveries").await;
-    assert!(code == 0 && said.contains("accepted n-1"), "{said}");
-    assert_eq!(sns.asked(GOOD), 2);
+    let response = Connection::to(recorder).send(&signed).await;
+    assert_eq!(response.status, 202);
+    let (code, output) = develop::run_cli(here, "plugin test aws-sns --vectors deliveries").await;
+    assert!(code == 0 && output.contains("accepted n-1"), "{output}");
+    assert_eq!(sns.requests(GOOD), 2);
 }
 
 #[tokio::test]
 async fn sns_is_verified_by_certificates_that_are_fetched_and_its_subscription_is_confirmed() {
-    let sns = Arc::new(KeySite::default());
+    let sns = Arc::new(KeyServer::default());
     let (gateway, _directory) = gateway(&sns).await;
     let mut to = Connection::to(gateway.ingress);
-    let mut send = async |signed: &Signed| -> Answer { to.send(signed).await };
+    let mut send = async |signed: &Signed| -> Response { to.send(signed).await };
 
     // When the certificate host returns an error, the sender is asked to retry.
     sns.has(GOOD, 503, "");
@@ -229,7 +229,7 @@ async fn sns_is_verified_by_certificates_that_are_fetched_and_its_subscription_i
     assert_eq!(send(&notification("n-1", &at(OTHER))).await.status, 202);
     let again = send(&notification("n-1", &at(OTHER))).await;
     assert_eq!((again.status, again.duplicate), (200, true));
-    assert_eq!(sns.asked(OTHER), 1, "fetched once");
+    assert_eq!(sns.requests(OTHER), 1, "fetched once");
 
     // The cases are a host that is not SNS, a host that is not allowed, a missing file, and a file that is not a
     // certificate.
@@ -241,8 +241,8 @@ async fn sns_is_verified_by_certificates_that_are_fetched_and_its_subscription_i
         at("/elsewhere/SimpleNotificationService-good.pem"),
     ] {
         sns.has(TEXT, 200, "hello");
-        let answer = send(&notification("n-2", &certificate)).await;
-        assert_eq!(answer.status, 401, "{certificate}");
+        let response = send(&notification("n-2", &certificate)).await;
+        assert_eq!(response.status, 401, "{certificate}");
     }
     let mut tampered = notification("n-3", &at(OTHER));
     tampered.body = String::from_utf8_lossy(&tampered.body)
@@ -255,7 +255,7 @@ async fn sns_is_verified_by_certificates_that_are_fetched_and_its_subscription_i
     let confirm = "/?Action=ConfirmSubscription&Token=2336412f37";
     until("the failure is no longer remembered", || {
         let signed = notification("n-4", &at(GOOD));
-        async move { gateway.send(&signed).await.is_promise() }
+        async move { gateway.send(&signed).await.is_success() }
     })
     .await;
     assert_eq!(
@@ -274,7 +274,7 @@ async fn sns_is_verified_by_certificates_that_are_fetched_and_its_subscription_i
     );
     sns.has(confirm, 200, "<ConfirmSubscriptionResponse/>");
     assert_eq!(send(&subscription(&at(confirm))).await.status, 200);
-    assert_eq!(sns.asked(confirm), 2);
+    assert_eq!(sns.requests(confirm), 2);
     assert_eq!(gateway.queued().await.len(), 2, "handshakes are no events");
     let fetched = gateway
         .metric("hookgate_key_fetches_total{result=\"ok\"}")
@@ -286,12 +286,12 @@ async fn sns_is_verified_by_certificates_that_are_fetched_and_its_subscription_i
 /// SNS signs its fields line by line, so a line break inside a field could be reinterpreted as the start of another
 /// field.
 #[tokio::test]
-async fn what_sns_signs_line_by_line_holds_no_control_character() {
-    let sns = Arc::new(KeySite::default());
+async fn signed_sns_fields_may_not_contain_control_characters() {
+    let sns = Arc::new(KeyServer::default());
     sns.has(OTHER, 200, CERTIFICATE);
     let (gateway, _directory) = gateway(&sns).await;
     let mut to = Connection::to(gateway.ingress);
-    let mut send = async |signed: &Signed| -> Answer { to.send(signed).await };
+    let mut send = async |signed: &Signed| -> Response { to.send(signed).await };
     // An attacker gets a message signed for their own topic, with the remaining fields embedded in its text, and then
     // splits it so that it appears to come from our topic.
     let recut = [
@@ -317,19 +317,19 @@ async fn what_sns_signs_line_by_line_holds_no_control_character() {
     ];
     let malformed = "hookgate_rejected_total{tenant=\"acme\",source=\"sns\",reason=\"malformed\"}";
     let before = gateway.metric(malformed).await.unwrap();
-    let mut refused = 0;
-    for place in 1..5 {
+    let mut rejected = 0;
+    for position in 1..5 {
         for character in (0..=0x1f).chain([0x7f]).map(char::from) {
             let mut fields = fields;
-            let value = format!("{}{character}", fields[place].1);
-            fields[place].1 = &value;
-            let answer = send(&message(&fields, &at(OTHER))).await;
-            assert_eq!(answer.status, 400, "{:?}", fields[place]);
-            assert_eq!(answer.body, r#"{"error":"malformed delivery"}"#);
-            refused += 1;
+            let value = format!("{}{character}", fields[position].1);
+            fields[position].1 = &value;
+            let response = send(&message(&fields, &at(OTHER))).await;
+            assert_eq!(response.status, 400, "{:?}", fields[position]);
+            assert_eq!(response.body, r#"{"error":"malformed delivery"}"#);
+            rejected += 1;
         }
     }
-    assert_eq!(gateway.metric(malformed).await.unwrap(), before + refused);
+    assert_eq!(gateway.metric(malformed).await.unwrap(), before + rejected);
     assert_eq!(send(&message(&fields, &at(OTHER))).await.status, 202);
     gateway.terminate().await.unwrap();
 }
@@ -358,9 +358,8 @@ fn push(id: &str, audience: &str, email: &str) -> Signed {
 /// Anyone with a Google account can get a token for any audience. A source from 0.1.0 that names no account keeps
 /// working, but the risk is reported everywhere that an operator might look.
 #[tokio::test]
-async fn a_source_that_takes_every_googles_customer_is_told_of_and_one_that_names_its_own_takes_no_other()
- {
-    let google = Arc::new(KeySite::default());
+async fn a_source_open_to_all_google_customers_is_reported_and_a_restricted_one_rejects_others() {
+    let google = Arc::new(KeyServer::default());
     let pair = RsaKeyPair::from_pkcs8(KEY).unwrap();
     let key: ring::rsa::PublicKeyComponents<Vec<u8>> = pair.public().into();
     let [n, e] = [key.n, key.e].map(|number| BASE64URL_NOPAD.encode(&number));
@@ -372,11 +371,11 @@ async fn a_source_that_takes_every_googles_customer_is_told_of_and_one_that_name
             "{}watch = \"50ms\"\n\n[fetch]\ncertificate_authorities = \"authority.pem\"\n\
              addresses.\"{GOOGLE}\" = \"{address}\"\n\n[tenants.acme.sources.pubsub]\nplugin = \"google-pubsub\"\n\
              key_hosts = [\"{GOOGLE}\"]\noptions.audience = \"orders\"\n{email}",
-            world::head()
+            setup::head()
         )
     };
 
-    let directory = world::configured(&config(""));
+    let directory = setup::configured(&config(""));
     fs::write(directory.path().join("authority.pem"), authority).unwrap();
     for file in ["jwt.wasm", "google-pubsub.json"] {
         let from = gateway::plugins().join(file).canonicalize().unwrap();
@@ -391,18 +390,18 @@ async fn a_source_that_takes_every_googles_customer_is_told_of_and_one_that_name
     // The warning appears in `check`, in the startup log, in the readiness response and in a metric.
     let mut command = gateway::command(directory.path());
     let checked = command.args(["check", "--offline"]).output().await.unwrap();
-    let said = String::from_utf8_lossy(&checked.stdout).into_owned();
-    assert!(checked.status.success(), "it is a warning: {said}");
-    assert_contains(&said, FORGEABLE);
-    assert_contains(&said, "options.email");
+    let output = String::from_utf8_lossy(&checked.stdout).into_owned();
+    assert!(checked.status.success(), "it is a warning: {output}");
+    assert_contains(&output, FORGEABLE);
+    assert_contains(&output, "options.email");
     let log = fs::read_to_string(directory.path().join("log")).unwrap();
     assert_contains(&log, FORGEABLE);
     assert_contains(&log, "email");
     let (status, ready) = client::get(gateway.admin, "/readyz").await.unwrap();
     let ready: serde_json::Value = serde_json::from_slice(&ready).unwrap();
-    let told = ready["forgeable_sources"][0].to_string();
+    let reported = ready["forgeable_sources"][0].to_string();
     assert!(
-        status.is_success() && told.contains("pubsub") && told.contains(FORGEABLE),
+        status.is_success() && reported.contains("pubsub") && reported.contains(FORGEABLE),
         "{ready}"
     );
     gateway.assert_metric("hookgate_sources_forgeable", 1).await;
@@ -427,14 +426,14 @@ async fn truelayer_is_verified_by_the_sources_key_set_for_its_path_and_with_its_
     const TOKEN: &str = "a-token-of-the-webhook-uri";
     let vectors = include_str!("../../../plugins/truelayer/vectors.json");
     let vector = &vectors.parse::<serde_json::Value>().unwrap()[0];
-    let host = Arc::new(KeySite::default());
+    let host = Arc::new(KeyServer::default());
     let keys = format!(r#"{{"keys":[{}]}}"#, vector["public_key"].as_str().unwrap());
     host.has("/.well-known/jwks", 200, &keys);
     let (address, authority) = serve(LIVE, Arc::clone(&host)).await;
     let fetch = format!(
         "\n[fetch]\ncertificate_authorities = 'authority.pem'\naddresses.'{LIVE}' = '{address}'\n"
     );
-    let mut site = hookgate_tests::site::Site::new(&(world::head() + &fetch));
+    let mut site = hookgate_tests::site::Site::new(&(setup::head() + &fetch));
     site.write("authority.pem", authority);
     let hosts = format!("key_hosts = ['{LIVE}']");
     let any_age = format!("{hosts}\nmax_age = '100years'");
@@ -450,8 +449,8 @@ async fn truelayer_is_verified_by_the_sources_key_set_for_its_path_and_with_its_
             format!("public_url = 'https://a.test/{path}'\noptions.token_parameter = 't'\n{more}");
         site = site.source(name, "truelayer", &[("token", TOKEN.as_bytes())], &lines);
     }
-    let (_, said) = site.check().await;
-    assert_contains(&said, "hostless.key_hosts: this key is missing");
+    let (_, output) = site.check().await;
+    assert_contains(&output, "hostless.key_hosts: this key is missing");
 
     let gateway = site.serve().await;
     let headers = vector["headers"].as_object().unwrap().iter();

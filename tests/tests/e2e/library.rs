@@ -18,10 +18,10 @@ use hookgate_plugin_host::{
 };
 use hookgate_process::clock::{Clock as _, SystemClock};
 use hookgate_tests::gateway::{self, Gateway};
-use hookgate_tests::provider::{Answer, Connection, Signed};
+use hookgate_tests::provider::{Connection, Response, Signed};
 use serde_json::Value;
 
-use crate::world;
+use crate::setup;
 
 /// A secret that is valid as raw text, as hexadecimal and as base64.
 const SECRET: &str = "00112233445566778899aabbccddeeff";
@@ -52,11 +52,11 @@ impl Provider {
         let defaults = manifest.options.iter();
         let defaults =
             defaults.filter_map(|option| Some((option.name.clone(), option.default.clone()?)));
-        let given = needed(&manifest.name).iter();
-        let given = given.map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
+        let configured = needed(&manifest.name).iter();
+        let configured = configured.map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
         let setup = SourceSetup {
             keys,
-            options: defaults.chain(given).collect::<BTreeMap<_, _>>(),
+            options: defaults.chain(configured).collect::<BTreeMap<_, _>>(),
             public_url: Some(format!("https://hooks.example/in/acme/{}", manifest.name)),
             ..SourceSetup::default()
         };
@@ -190,8 +190,8 @@ fn pointers(json: &Value, at: &str, all: &mut Vec<String>) {
     match json {
         Value::Null => {}
         Value::Array(items) => {
-            for (place, item) in items.iter().enumerate() {
-                pointers(item, &format!("{at}/{place}"), all);
+            for (position, item) in items.iter().enumerate() {
+                pointers(item, &format!("{at}/{position}"), all);
             }
         }
         Value::Object(fields) => {
@@ -219,7 +219,7 @@ fn sent(request: SampleRequest) -> Signed {
 
 fn library() -> Vec<Provider> {
     let limits = SandboxLimits {
-        cache: Some(world::PLUGIN_CACHE.into()),
+        cache: Some(setup::PLUGIN_CACHE.into()),
         ..SandboxLimits::default()
     };
     let sandbox = Sandbox::new(limits).unwrap();
@@ -230,11 +230,11 @@ fn library() -> Vec<Provider> {
 }
 
 async fn gateway(providers: &[Provider]) -> (Gateway, tempfile::TempDir) {
-    let directory = world::directory();
+    let directory = setup::directory();
     let sources: String = providers.iter().map(Provider::source).collect();
     std::fs::write(
         directory.path().join("hookgate.toml"),
-        world::head() + &sources,
+        setup::head() + &sources,
     )
     .unwrap();
     let plugins = gateway::plugins().canonicalize().unwrap();
@@ -244,8 +244,8 @@ async fn gateway(providers: &[Provider]) -> (Gateway, tempfile::TempDir) {
     (gateway, directory)
 }
 
-fn is_new(answer: &Answer) -> bool {
-    answer.is_promise() && !answer.duplicate
+fn is_new(response: &Response) -> bool {
+    response.is_success() && !response.duplicate
 }
 
 /// The providers that sign only some values of the body. Changing an unsigned value does not create a second event.
@@ -265,15 +265,15 @@ async fn every_providers_retry_is_one_event_and_its_nearest_sibling_another() {
         let name = &provider.manifest().name;
         let now = SystemClock.wall_ms();
         let first = provider.sign("evt_1", now - 2000, None).unwrap();
-        let answer = to.send(&sent(first.clone())).await;
-        if !is_new(&answer) {
-            wrong.push(format!("{name}: the first: {answer:?}"));
+        let response = to.send(&sent(first.clone())).await;
+        if !is_new(&response) {
+            wrong.push(format!("{name}: the first: {response:?}"));
             continue;
         }
         let retry = provider.retry(&first, "evt_1", now);
-        let answer = to.send(&sent(retry)).await;
-        if !answer.is_promise() || answer.duplicate == provider.manifest().thin {
-            wrong.push(format!("{name}: the retry: {answer:?}"));
+        let response = to.send(&sent(retry)).await;
+        if !response.is_success() || response.duplicate == provider.manifest().thin {
+            wrong.push(format!("{name}: the retry: {response:?}"));
         }
         retried += 1;
         let renamed = provider.sign("evt_2", now - 2000, None).unwrap();
@@ -282,14 +282,14 @@ async fn every_providers_retry_is_one_event_and_its_nearest_sibling_another() {
             .then_some(("id".to_owned(), renamed));
         let all = provider.siblings(&first, "evt_2", now);
         for (at, sibling) in renamed.into_iter().chain(all) {
-            let answer = to.send(&sent(sibling)).await;
+            let response = to.send(&sent(sibling)).await;
             // A rejection is acceptable here, because the changed value may have a meaning to the signature scheme or
             // the plugin.
-            let is_swallowed = answer.is_promise() && answer.duplicate;
+            let is_swallowed = response.is_success() && response.duplicate;
             if is_swallowed && !SIGNED_VALUES.contains(&name.as_str()) {
-                wrong.push(format!("{name}: {at}: {answer:?}"));
+                wrong.push(format!("{name}: {at}: {response:?}"));
             }
-            siblings += usize::from(is_new(&answer));
+            siblings += usize::from(is_new(&response));
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));

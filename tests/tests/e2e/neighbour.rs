@@ -18,7 +18,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use crate::world;
+use crate::setup;
 
 const SECRET: &str = "00112233445566778899aabbccddeeff";
 const HOST: &str = "sns.eu-west-1.amazonaws.com";
@@ -26,7 +26,7 @@ const HOST: &str = "sns.eu-west-1.amazonaws.com";
 /// Returns a plugin that runs an infinite loop.
 fn endless() -> Vec<u8> {
     let manifest = r#"{"v":1,"name":"endless","version":"1"}"#;
-    world::component(manifest, include_str!("../../guests/spin.wat"))
+    setup::component(manifest, include_str!("../../guests/spin.wat"))
 }
 
 /// Returns an SNS notification with a certificate URL that the gateway has not seen before.
@@ -51,21 +51,21 @@ async fn flood(gateway: std::net::SocketAddr, delivery: impl Fn(usize) -> Signed
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_tenant_that_takes_all_it_can_get_has_no_delivery_of_another_refused() {
+async fn a_greedy_tenant_causes_no_rejection_for_another() {
     // A key server that accepts connections and never responds.
     let silent = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = silent.local_addr().expect("its address");
-    let config = world::head()
+    let config = setup::head()
         + &format!("[fetch.addresses]\n\"{HOST}\" = \"{address}\"\n")
-        + &world::orders("modest", "orders", "SECRET")
-        + &world::orders("greedy", "orders", "SECRET")
+        + &setup::orders("modest", "orders", "SECRET")
+        + &setup::orders("greedy", "orders", "SECRET")
         + "\n[tenants.greedy.sources.endless]\nplugin = \"endless\"\n\
            [tenants.greedy.sources.sns]\nplugin = \"aws-sns\"\n\
            key_hosts = [\"sns.eu-west-1.amazonaws.com\"]\noptions.topics = \"arn:aws:sns:eu-west-1:123456789012:greedy\"\n";
-    let directory = world::configured(&config);
+    let directory = setup::configured(&config);
     let plugins = directory.path().join("plugins");
     fs::write(plugins.join("endless.wasm"), endless()).expect("a plugin is written");
-    std::os::unix::fs::symlink(world::plugin("aws-sns"), plugins.join("aws-sns.wasm"))
+    std::os::unix::fs::symlink(setup::plugin("aws-sns"), plugins.join("aws-sns.wasm"))
         .expect("a plugin is linked");
     let gateway = Gateway::serve(directory.path(), &[("SECRET", SECRET)]).await;
 
@@ -74,7 +74,7 @@ async fn a_tenant_that_takes_all_it_can_get_has_no_delivery_of_another_refused()
         greedy.spawn(flood(to, |_| Signed::post("greedy/endless", &[], "{}")));
         greedy.spawn(flood(to, move |n| unknown_key(1000 * client + n)));
         greedy.spawn(flood(to, move |n| {
-            world::order("greedy/orders", SECRET, &format!("{client}-{n}"), "c", "")
+            setup::order("greedy/orders", SECRET, &format!("{client}-{n}"), "c", "")
         }));
     }
     for _ in 0..100 {
@@ -99,13 +99,13 @@ async fn a_tenant_that_takes_all_it_can_get_has_no_delivery_of_another_refused()
             writeln!(file, "# {number}").expect("a line more");
             gateway.signal(Signal::HUP).expect("it runs");
         }
-        let order = world::order("modest/orders", SECRET, &number.to_string(), "c", "");
-        let answer = timeout(DEADLINE, connection.deliver(&order)).await;
-        let answer = answer.expect("an answer in time").expect("an answer");
-        assert_eq!(answer.status, 202, "delivery {number}: {answer:?}");
+        let order = setup::order("modest/orders", SECRET, &number.to_string(), "c", "");
+        let response = timeout(DEADLINE, connection.deliver(&order)).await;
+        let response = response.expect("a response in time").expect("a response");
+        assert_eq!(response.status, 202, "delivery {number}: {response:?}");
     }
-    let asked = timeout(DEADLINE, silent.accept()).await;
-    assert!(matches!(asked, Ok(Ok(_))), "no key was looked for");
+    let request = timeout(DEADLINE, silent.accept()).await;
+    assert!(matches!(request, Ok(Ok(_))), "no key was looked for");
     let metrics = client::get(gateway.admin, "/metrics").await;
     let (_, metrics) = metrics.expect("its metrics");
     let metrics = String::from_utf8_lossy(&metrics);

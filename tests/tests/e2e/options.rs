@@ -14,7 +14,7 @@ use hookgate_tests::site::Site;
 use ring::hmac;
 use serde_json::Value;
 
-use crate::world::{self, SECRET};
+use crate::setup::{self, SECRET};
 
 /// Runs `hookgate check --offline` and returns its exit code and output.
 async fn check(directory: &Path) -> (Option<i32>, String) {
@@ -26,7 +26,7 @@ async fn check(directory: &Path) -> (Option<i32>, String) {
 
 /// Returns the configuration of an `hmac` source, with one option replaced or added by the line `option`.
 fn source(name: &str, option: &str) -> String {
-    let plain = world::orders("acme", name, "SECRET");
+    let plain = setup::orders("acme", name, "SECRET");
     let key = option.split(" = ").next().unwrap_or_default();
     let kept: String = plain
         .lines()
@@ -37,7 +37,7 @@ fn source(name: &str, option: &str) -> String {
 }
 
 #[tokio::test]
-async fn nonsense_is_told_with_what_was_meant_and_costs_no_delivery() {
+async fn an_invalid_option_is_reported_with_a_suggestion_and_loses_no_delivery() {
     // Each case has an option, the message from `check`, and whether the option makes it impossible to accept any
     // delivery.
     let cases = [
@@ -84,32 +84,35 @@ async fn nonsense_is_told_with_what_was_meant_and_costs_no_delivery() {
             false,
         ),
     ];
-    let mut config = world::head() + &source("good", "");
+    let mut config = setup::head() + &source("good", "");
     for (number, (option, ..)) in cases.iter().enumerate() {
         config += &source(&format!("bad-{number}"), option);
     }
-    let directory = world::configured(&config);
-    let (code, said) = check(directory.path()).await;
-    assert_eq!(code, Some(78), "{said}");
-    let gateway = world::serve(directory.path()).await;
+    let directory = setup::configured(&config);
+    let (code, output) = check(directory.path()).await;
+    assert_eq!(code, Some(78), "{output}");
+    let gateway = setup::serve(directory.path()).await;
     let ready = gateway.readiness().await;
     let unavailable = ready["unavailable_sources"].as_array().unwrap();
     let mut connection = Connection::to(gateway.ingress);
-    for (number, (option, says, is_dead)) in cases.iter().enumerate() {
+    for (number, (option, message, is_dead)) in cases.iter().enumerate() {
         let name = format!("bad-{number}");
-        let mut of_it = said
+        let mut of_it = output
             .split("hookgate.toml:")
             .filter(|part| part.contains(&format!("sources.{name}.")));
-        assert!(of_it.any(|part| part.contains(says)), "{option}: {said}");
+        assert!(
+            of_it.any(|part| part.contains(message)),
+            "{option}: {output}"
+        );
         let is_unavailable = unavailable.iter().any(|source| source["source"] == *name);
         assert_eq!(is_unavailable, *is_dead, "{option}: {ready}");
-        let order = world::order(&format!("acme/{name}"), SECRET, "o-1", "c-1", "");
-        let answer = connection.send(&order).await;
+        let order = setup::order(&format!("acme/{name}"), SECRET, "o-1", "c-1", "");
+        let response = connection.send(&order).await;
         let expected = if *is_dead { 503 } else { 202 };
-        assert_eq!(answer.status, expected, "{option}: {answer:?}");
-        assert_eq!(answer.retry_after.is_some(), *is_dead, "{option}");
+        assert_eq!(response.status, expected, "{option}: {response:?}");
+        assert_eq!(response.retry_after.is_some(), *is_dead, "{option}");
     }
-    let order = world::order("acme/good", SECRET, "o-1", "c-1", "");
+    let order = setup::order("acme/good", SECRET, "o-1", "c-1", "");
     connection.assert_status(&order, 202).await;
 }
 
@@ -118,7 +121,7 @@ const ED25519: &str = "11qYAYKxCrfVS/7TyWQHOg7hcvPapiMlrwIaaPcHURo=";
 
 /// Creates a site with a source `s-N` for each pair of plugin and options. Options are separated by `; `.
 fn site<'a>(sources: impl Iterator<Item = (&'a str, &'a str)>) -> Site {
-    let mut site = Site::new(&world::head());
+    let mut site = Site::new(&setup::head());
     for (number, (plugin, options)) in sources.enumerate() {
         let (secret, own) = match plugin {
             "signature" => (("public_key", ED25519), "options.header = 'X-Sig'"),
@@ -134,8 +137,8 @@ fn site<'a>(sources: impl Iterator<Item = (&'a str, &'a str)>) -> Site {
 }
 
 /// Returns the errors and warnings that `check` printed for the source `s-N`, each with its hint.
-fn problems(said: &str, number: usize) -> Vec<&str> {
-    let all = said.split("hookgate.toml:");
+fn problems(output: &str, number: usize) -> Vec<&str> {
+    let all = output.split("hookgate.toml:");
     let own = all.filter(|part| part.contains(&format!("sources.s-{number}.")));
     own.filter(|part| !part.contains(" note: ")).collect()
 }
@@ -143,7 +146,7 @@ fn problems(said: &str, number: usize) -> Vec<&str> {
 /// Configurations that can never accept a delivery. Each has the plugin, its options, the offending key and the
 /// expected message.
 #[rustfmt::skip]
-const HOPELESS: [(&str, &str, &str, &str); 23] = [
+const UNUSABLE: [(&str, &str, &str, &str); 23] = [
     ("hmac", "algorithm = 'hmac-sha265'", "options.algorithm", "did you mean `hmac-sha256`?"),
     ("hmac", "algorithm = 'HMAC-SHA256 '", "options.algorithm", "did you mean `hmac-sha256`?"),
     ("hmac", "algorithm = 'HMAC-MD5'", "options.algorithm", "must be one of hmac-sha1"),
@@ -170,31 +173,32 @@ const HOPELESS: [(&str, &str, &str, &str); 23] = [
 ];
 
 #[tokio::test]
-async fn what_lets_nothing_pass_is_one_error_and_its_source_is_unavailable() {
-    let site = site(HOPELESS.iter().map(|case| (case.0, case.1)));
-    let (_, said) = site.check().await;
+async fn an_unusable_option_is_one_error_and_makes_its_source_unavailable() {
+    let site = site(UNUSABLE.iter().map(|case| (case.0, case.1)));
+    let (_, output) = site.check().await;
     let gateway = site.serve().await;
     let ready = gateway.readiness().await;
     let unavailable = ready["unavailable_sources"].as_array().unwrap();
-    assert_eq!(unavailable.len(), HOPELESS.len(), "{said}");
+    assert_eq!(unavailable.len(), UNUSABLE.len(), "{output}");
     assert!(
         ready.to_string().contains("(did you mean `hmac-sha256`?)"),
         "{ready}"
     );
     let mut connection = Connection::to(gateway.ingress);
-    for (number, (_, options, key, says)) in HOPELESS.iter().enumerate() {
-        let mut told = problems(&said, number);
-        told.retain(|problem| problem.contains(&format!("s-{number}.{key}: ")));
-        let is_told = matches!(told[..], [one] if one.contains(" error: ") && one.contains(says));
-        assert!(is_told, "{options}: {:?}", problems(&said, number));
+    for (number, (_, options, key, message)) in UNUSABLE.iter().enumerate() {
+        let mut reported = problems(&output, number);
+        reported.retain(|problem| problem.contains(&format!("s-{number}.{key}: ")));
+        let is_reported =
+            matches!(reported[..], [one] if one.contains(" error: ") && one.contains(message));
+        assert!(is_reported, "{options}: {:?}", problems(&output, number));
         let delivery = Signed::post(&format!("acme/s-{number}"), &[], "{}");
-        let answer = connection.send(&delivery).await;
-        assert_eq!(answer.status, 503, "{options}");
+        let response = connection.send(&delivery).await;
+        assert_eq!(response.status, 503, "{options}");
     }
 }
 
 #[tokio::test]
-async fn what_works_in_spite_of_a_slip_is_a_warning_at_most() {
+async fn a_harmless_mistake_is_at_most_a_warning() {
     // Each case has options for `hmac`, and whether they cause a warning.
     let cases = [
         (
@@ -207,30 +211,34 @@ async fn what_works_in_spite_of_a_slip_is_a_warning_at_most() {
         ("probe = 'get'", true),
     ];
     let site = site(cases.iter().map(|case| ("hmac", case.0)));
-    let (is_good, said) = site.check().await;
-    assert!(is_good, "{said}");
+    let (is_good, output) = site.check().await;
+    assert!(is_good, "{output}");
     let gateway = site.serve().await;
     let mut connection = Connection::to(gateway.ingress);
     let now = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs();
     let body = format!(r#"{{"id":"1","state":"s","t":{now}}}"#);
     let signature = sign::hmac_sha256_hex(SECRET, &[body.as_bytes()]);
     for (number, (options, is_warned)) in cases.into_iter().enumerate() {
-        let mut told = problems(&said, number);
-        told.retain(|problem| problem.contains(".options."));
-        assert_eq!(told.len(), usize::from(is_warned), "{options}: {said}");
+        let mut reported = problems(&output, number);
+        reported.retain(|problem| problem.contains(".options."));
+        assert_eq!(
+            reported.len(),
+            usize::from(is_warned),
+            "{options}: {output}"
+        );
         let headers = [("X-Sig", signature.as_str())];
         let delivery = Signed::post(&format!("acme/s-{number}"), &headers, body.clone());
-        let answer = connection.send(&delivery).await;
-        assert_eq!(answer.status, 202, "{options}");
+        let response = connection.send(&delivery).await;
+        assert_eq!(response.status, 202, "{options}");
     }
 }
 
 #[tokio::test]
-async fn tokens_and_their_times_may_be_in_one_of_several_places() {
+async fn tokens_and_their_times_may_be_in_one_of_several_locations() {
     let jwt = "algorithms = 'HS256'; token = 'header:X-A|header:X-B'; timestamp = 'claim:/iat|claim:/nbf'";
     let site = site([("token", "token = 'header:X-A|header:X-B'"), ("jwt", jwt)].into_iter());
-    let (is_good, said) = site.check().await;
-    assert!(is_good, "{said}");
+    let (is_good, output) = site.check().await;
+    assert!(is_good, "{output}");
     let gateway = site.serve().await;
     let now = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs();
     let claims = format!(r#"{{"nbf":{now},"exp":{}}}"#, now + 300);
@@ -245,29 +253,29 @@ async fn tokens_and_their_times_may_be_in_one_of_several_places() {
         ("acme/s-1", &format!("{signed}.{mac}")),
     ] {
         let delivery = Signed::post(source, &[("X-B", token)], "{}");
-        let answer = connection.send(&delivery).await;
-        assert_eq!(answer.status, 202, "{source}");
+        let response = connection.send(&delivery).await;
+        assert_eq!(response.status, 202, "{source}");
     }
 }
 
 #[tokio::test]
-async fn a_change_to_nonsense_is_refused_while_serving() {
-    let config = world::head() + &source("orders", "");
-    let directory = world::configured(&config);
-    let gateway = world::serve(directory.path()).await;
-    let bad = world::head() + &source("orders", "options.signed = \"{timestamp}.{body}\"");
+async fn a_change_to_an_invalid_option_is_rejected_while_serving() {
+    let config = setup::head() + &source("orders", "");
+    let directory = setup::configured(&config);
+    let gateway = setup::serve(directory.path()).await;
+    let bad = setup::head() + &source("orders", "options.signed = \"{timestamp}.{body}\"");
     std::fs::write(directory.path().join("hookgate.toml"), bad).unwrap();
     until("the change is refused", async || {
         let (_, ready) = client::get(gateway.admin, "/readyz")
             .await
-            .expect("an answer");
+            .expect("a response");
         let ready: Value = serde_json::from_slice(&ready).unwrap_or_default();
         ready["refused_change"]
             .as_str()
             .is_some_and(|why| why.contains("timestamp is not set"))
     })
     .await;
-    let order = world::order("acme/orders", SECRET, "o-1", "c-1", "");
+    let order = setup::order("acme/orders", SECRET, "o-1", "c-1", "");
     gateway.assert_status(&order, 202).await;
 }
 
@@ -275,11 +283,11 @@ async fn a_change_to_nonsense_is_refused_while_serving() {
 async fn a_source_with_all_kinds_of_options_is_tried_out_and_works() {
     let signed = "options.timestamp = \"header:X-Time\"\noptions.timestamp_unit = \"ms\"\n\
                   options.signed = \"{timestamp}:{header:X-Salt}:{body}\"\noptions.type = \"header:X-Kind\"";
-    let config = world::head() + &source("orders", signed);
-    let directory = world::configured(&config);
-    let (code, said) = check(directory.path()).await;
-    assert_eq!(code, Some(0), "{said}");
-    let gateway = world::serve(directory.path()).await;
+    let config = setup::head() + &source("orders", signed);
+    let directory = setup::configured(&config);
+    let (code, output) = check(directory.path()).await;
+    assert_eq!(code, Some(0), "{output}");
+    let gateway = setup::serve(directory.path()).await;
     let now = std::time::UNIX_EPOCH
         .elapsed()
         .unwrap()

@@ -22,7 +22,7 @@ use events::{accept, event, github, large_event, small_event, status};
 use hookgate_tests::gateway::Gateway;
 use site::AppSite;
 
-use crate::world;
+use crate::setup;
 
 // Settings that the tests combine. They use dotted keys, so that their order does not matter.
 

@@ -18,12 +18,12 @@ mod shapes;
 use data_encoding::BASE64;
 use hookgate_process::clock::{Clock as _, SystemClock};
 use hookgate_tests::gateway::Gateway;
-use hookgate_tests::provider::{Answer, Connection, Signed};
+use hookgate_tests::provider::{Connection, Response, Signed};
 use hookgate_tests::sign::hmac_sha256_hex;
 use hookgate_tests::site::Site;
 use serde_json::Value;
 
-use crate::world;
+use crate::setup;
 
 /// A secret for providers that accept any text as a secret.
 const KEY: &str = "a-key-of-more-than-16-bytes";
@@ -44,7 +44,7 @@ struct Row {
 }
 
 fn site() -> Site {
-    Site::new(&world::head())
+    Site::new(&setup::head())
 }
 
 /// Returns a JSON POST request to a source.
@@ -106,17 +106,17 @@ async fn each_is_in_the_queue(rows: &[Row]) {
     let gateway = site.serve().await;
     let mut wrong = Vec::new();
     for row in rows {
-        let mut answers = Vec::new();
+        let mut responses = Vec::new();
         for delivery in &row.deliveries {
-            let answer = gateway.send(delivery).await;
-            answers.push((answer.status, answer.duplicate, answer.body));
+            let response = gateway.send(delivery).await;
+            responses.push((response.status, response.duplicate, response.body));
         }
         let found = messages(&gateway, row.source).await.len();
         let sent = row.deliveries.len();
         if found != sent {
             let (source, from) = (row.source, row.from);
             wrong.push(format!(
-                "{source} ({from}): {found} of {sent}; answered {answers:?}"
+                "{source} ({from}): {found} of {sent}; answered {responses:?}"
             ));
         }
     }

@@ -6,7 +6,7 @@ use hookgate_tests::gateway::{self, Gateway};
 use hookgate_tests::provider::Connection;
 use hookgate_tests::published::{self, Published};
 
-use crate::world;
+use crate::setup;
 
 /// Formats a path as a TOML string.
 fn quoted(path: &Path) -> String {
@@ -28,7 +28,7 @@ async fn gateway(directory: &Path) -> (Gateway, Vec<Published>) {
     let plugins = gateway::plugins()
         .canonicalize()
         .expect("the built plugins");
-    let head = world::head().replace("\"plugins\"", &quoted(&plugins));
+    let head = setup::head().replace("\"plugins\"", &quoted(&plugins));
     std::fs::write(directory.join("hookgate.toml"), head + &config).expect("a configuration");
     let gateway = Gateway::start(directory, &[]).await;
     (
@@ -38,19 +38,19 @@ async fn gateway(directory: &Path) -> (Gateway, Vec<Published>) {
 }
 
 #[tokio::test]
-async fn published_signatures_are_answered_over_http_as_published() {
-    let directory = world::directory();
+async fn published_signatures_are_handled_over_http_as_published() {
+    let directory = setup::directory();
     let (gateway, all) = gateway(directory.path()).await;
     assert!(all.len() >= 62, "{} signatures", all.len());
     let mut connection = Connection::to(gateway.ingress);
     let (mut accepted, mut wrong) = (0, Vec::new());
     for (n, published) in all.iter().enumerate() {
-        let answer = connection.send(&published.delivery).await;
-        if !published.fits(&answer) {
+        let response = connection.send(&published.delivery).await;
+        if !published.is_expected(&response) {
             let (title, valid) = (&published.title, published.valid);
-            wrong.push(format!("{n} {title} {valid}: {answer:?}"));
+            wrong.push(format!("{n} {title} {valid}: {response:?}"));
         }
-        accepted += usize::from(published.is_event && answer.is_promise() && !answer.duplicate);
+        accepted += usize::from(published.is_event && response.is_success() && !response.duplicate);
     }
     assert!(wrong.is_empty(), "{wrong:#?}");
     assert_eq!(gateway.queued().await.len(), accepted);

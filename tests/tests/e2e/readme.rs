@@ -12,7 +12,7 @@ use hookgate_tests::provider::Connection;
 use hookgate_tests::worker::{Destination, Worker};
 use tokio::process::Command;
 
-use crate::world::{self, blocks, port};
+use crate::setup::{self, blocks, port};
 
 const README: &str = include_str!("../../../README.md");
 const GETTING_STARTED: &str = include_str!("../../../docs/guides/getting-started.md");
@@ -45,7 +45,7 @@ async fn the_configurations_are_free_of_problems() {
     let blocks = blocks(&pages, "toml");
     assert!(blocks.len() >= 2, "{} blocks", blocks.len());
     for config in blocks {
-        let directory = world::directory();
+        let directory = setup::directory();
         std::fs::write(directory.path().join("hookgate.toml"), config).expect("a file");
         let names = config
             .split("env:")
@@ -58,10 +58,10 @@ async fn the_configurations_are_free_of_problems() {
             .output()
             .await
             .expect("the gateway runs");
-        let said = String::from_utf8_lossy(&checked.stdout);
-        assert!(checked.status.success(), "{config}\n{said}");
+        let output = String::from_utf8_lossy(&checked.stdout);
+        assert!(checked.status.success(), "{config}\n{output}");
         let is_fine = |line: &str| line.contains(": note: ") || line.starts_with("no problems");
-        assert!(said.lines().all(is_fine), "{config}\n{said}");
+        assert!(output.lines().all(is_fine), "{config}\n{output}");
     }
 }
 
@@ -108,7 +108,7 @@ impl Shell {
         let application = Destination::default();
         let address = application.listen().await.expect("an application");
         Self {
-            directory: world::directory(),
+            directory: setup::directory(),
             application,
             address,
             gateway: None,
@@ -119,7 +119,7 @@ impl Shell {
     /// Creates a shell whose application rejects every event until a command replays the parked events.
     async fn with_broken_application() -> Self {
         let shell = Self::new().await;
-        shell.application.object(|_| Some("not repaired yet"));
+        shell.application.reject_if(|_| Some("not repaired yet"));
         shell
     }
 
@@ -177,11 +177,11 @@ impl Shell {
                 continue;
             }
             if line.contains(" parked ") {
-                self.emptied().await;
+                self.until_drained().await;
             }
             if line.contains(" replay ") {
                 assert_eq!(self.application.calls(), 0);
-                self.application.heal();
+                self.application.recover();
             }
             printed += &self.run(line).await;
             if line.starts_with("hookgate init") {
@@ -204,7 +204,7 @@ impl Shell {
     }
 
     /// Waits until every event has been delivered or parked.
-    async fn emptied(&self) {
+    async fn until_drained(&self) {
         let gateway = self.gateway.as_ref().expect("a running gateway");
         gateway.until_dequeued().await;
     }
@@ -238,7 +238,7 @@ async fn three_commands_bring_an_event_to_the_application() {
         assert_eq!(lines, QUICK_START);
         let mut shell = Shell::new().await;
         shell.follow(&lines).await;
-        shell.emptied().await;
+        shell.until_drained().await;
         shell.assert_one_event_from("acme/stripe");
         shell.stop().await;
     }
@@ -271,7 +271,7 @@ async fn events_that_the_separate_worker_parked_are_replayed_in_order_after_the_
     shell
         .follow(&["hookgate init", "hookgate-worker init"])
         .await;
-    let before = shell.read("hookgate.toml") + &world::orders("acme", "orders", "ORDERS_SECRET");
+    let before = shell.read("hookgate.toml") + &setup::orders("acme", "orders", "ORDERS_SECRET");
     shell.write("hookgate.toml", &before);
     shell
         .follow(&["hookgate serve &", "hookgate-worker run &"])
@@ -279,10 +279,10 @@ async fn events_that_the_separate_worker_parked_are_replayed_in_order_after_the_
     let ingress = shell.gateway.as_ref().expect("a gateway").ingress;
     let ids = ["e1", "e2", "e3"];
     for id in ids {
-        let order = world::order("acme/orders", SECRET, id, "ann", "");
+        let order = setup::order("acme/orders", SECRET, id, "ann", "");
         assert_eq!(Connection::to(ingress).send(&order).await.status, 202);
     }
-    shell.emptied().await;
+    shell.until_drained().await;
     shell.stop().await;
 
     let guide = section(UPGRADING, "Moving to the single program");
@@ -361,7 +361,7 @@ async fn the_demo_prints_the_lines_that_are_quoted_and_leaves_nothing_behind() {
     let plugins = MAKEFILE
         .lines()
         .find_map(|line| line.strip_prefix("DEMO := "));
-    let directory = world::directory();
+    let directory = setup::directory();
     let plugins = plugins.expect("the demo's plugins");
     let (output, printed) = demo(&gateway::built("demo"), plugins, directory.path()).await;
     assert!(output.status.success(), "{printed}");
@@ -388,14 +388,14 @@ async fn the_demo_prints_the_lines_that_are_quoted_and_leaves_nothing_behind() {
 }
 
 #[tokio::test]
-async fn a_demo_that_gets_a_wrong_answer_fails_and_keeps_its_logs() {
-    let directory = world::directory();
+async fn a_demo_that_gets_a_wrong_response_fails_and_keeps_its_logs() {
+    let directory = setup::directory();
     // The demo runs the binaries in its own directory. This wrapper gives the gateway a broken Stripe plugin, so that
     // source responds with 503.
     let prepare = r#"cp "$0/demo" . && ln -s "$0/hookgate-worker" . &&
         printf '#!/bin/sh\nmkdir -p plugins; : >plugins/stripe.wasm; exec "%s/hookgate" "$@"\n' "$0" >hookgate &&
         chmod +x hookgate"#;
-    let programs = world::directory();
+    let programs = setup::directory();
     let mut shell = Command::new("sh");
     shell.args(["-c", prepare]).current_dir(programs.path());
     let built = gateway::built("demo").with_file_name("");

@@ -12,38 +12,38 @@ use hookgate_tests::{raw, sign};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::world;
+use crate::setup;
 
 /// This secret has no digits and no long word, so it can be recognized only by its exact value.
 const SECRET: &str = "only this test knows it";
 const ORDERS: &str = "/in/acme/orders";
 
-struct Rig {
+struct Fixture {
     directory: TempDir,
     gateway: Gateway,
 }
 
 /// Starts a gateway with the sources `orders` and `broken`, and with `more` added to its configuration.
-async fn rig(more: &str) -> Rig {
+async fn fixture(more: &str) -> Fixture {
     let limits = "[server]\nmax_body = \"256KiB\"\nbody_timeout = \"1s\"\n";
-    let config = world::head().replace("[server]\n", limits)
-        + &world::orders("acme", "orders", "SECRET")
-        + &world::orders("acme", "broken", "UNSET")
+    let config = setup::head().replace("[server]\n", limits)
+        + &setup::orders("acme", "orders", "SECRET")
+        + &setup::orders("acme", "broken", "UNSET")
         + more;
-    let directory = world::configured(&config);
+    let directory = setup::configured(&config);
     let token = directory.path().join("plugins/token.wasm");
-    std::fs::copy(world::plugin("token"), token).expect("the plugin");
+    std::fs::copy(setup::plugin("token"), token).expect("the plugin");
     let gateway = Gateway::serve(directory.path(), &[("SECRET", SECRET)]).await;
-    Rig { directory, gateway }
+    Fixture { directory, gateway }
 }
 
-impl Rig {
+impl Fixture {
     /// Sends a request that must be rejected with `status`, and returns its delivery id.
-    async fn refused(&self, status: u16, request: &[u8]) -> String {
-        let answer = raw::exchange(self.gateway.ingress, request).await;
-        let answer = answer.expect("an answer");
-        assert_eq!(answer.status, status);
-        answer.header("hookgate-delivery").expect("an id").into()
+    async fn assert_rejected(&self, status: u16, request: &[u8]) -> String {
+        let response = raw::exchange(self.gateway.ingress, request).await;
+        let response = response.expect("a response");
+        assert_eq!(response.status, status);
+        response.header("hookgate-delivery").expect("an id").into()
     }
 
     /// Runs `hookgate rejects`, and returns its exit code and all that it prints.
@@ -77,22 +77,22 @@ fn signed(target: &str, body: &str, of: &str) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn a_refusal_is_listed_and_shown_with_its_cause() {
-    let rig = rig("").await;
-    assert_eq!(rig.text(&["list"]).await, "0 rejections\n");
+async fn a_rejection_is_listed_and_shown_with_its_cause() {
+    let fixture = fixture("").await;
+    assert_eq!(fixture.text(&["list"]).await, "0 rejections\n");
     let body = r#"{"id": "o-1", "card": "private"}"#;
-    let good = raw::exchange(rig.gateway.ingress, &signed(ORDERS, body, body)).await;
+    let good = raw::exchange(fixture.gateway.ingress, &signed(ORDERS, body, body)).await;
     assert_eq!(good.unwrap().status, 202);
     let request = signed(ORDERS, body, &body.replace(' ', ""));
-    let id = rig.refused(401, &request).await;
-    let listed = rig.text(&["list"]).await;
+    let id = fixture.assert_rejected(401, &request).await;
+    let listed = fixture.text(&["list"]).await;
     let lines: Vec<_> = listed.lines().collect();
     let row = format!(
         "Z  {id}  acme/orders  401     bad-signature  no signature matches; would fit: with the body's JSON without spaces"
     );
     assert!(lines[1].ends_with(&row), "{listed}");
     assert_eq!(lines[2..], ["1 rejection"]);
-    let shown = rig
+    let shown = fixture
         .text(&["show", &format!(" {} ", id.to_uppercase())])
         .await;
     let digest = HEXLOWER.encode(&sha256(body.as_bytes()));
@@ -107,13 +107,13 @@ async fn a_refusal_is_listed_and_shown_with_its_cause() {
         assert!(shown.contains(line), "{line}: {shown}");
     }
     assert!(!shown.contains("private"), "{shown}");
-    assert_eq!(rig.text(&["show"]).await, shown);
+    assert_eq!(fixture.text(&["show"]).await, shown);
 }
 
 #[tokio::test]
-async fn every_kind_of_refusal_is_kept_with_the_status_that_its_sender_got() {
-    let strict = world::orders("acme", "strict", "SECRET") + "no_event_id = \"reject\"\n";
-    let rig = rig(&(strict + "[queue]\nmax_message = \"64KiB\"\n")).await;
+async fn every_kind_of_rejection_is_kept_with_the_status_that_its_sender_got() {
+    let strict = setup::orders("acme", "strict", "SECRET") + "no_event_id = \"reject\"\n";
+    let fixture = fixture(&(strict + "[queue]\nmax_message = \"64KiB\"\n")).await;
     let head = |length: usize| {
         format!("POST {ORDERS} HTTP/1.1\r\nhost: x\r\ncontent-length: {length}\r\n\r\nabc")
     };
@@ -156,8 +156,8 @@ async fn every_kind_of_refusal_is_kept_with_the_status_that_its_sender_got() {
     ];
     let mut ids = Vec::new();
     for (request, status, kind, reason) in &cases {
-        let id = rig.refused(*status, request).await;
-        let reject = rig.json(&["show", &id]).await;
+        let id = fixture.assert_rejected(*status, request).await;
+        let reject = fixture.json(&["show", &id]).await;
         assert_eq!(
             (&reject["status"], &reject["kind"]),
             (&json!(status), &json!(kind))
@@ -168,35 +168,35 @@ async fn every_kind_of_refusal_is_kept_with_the_status_that_its_sender_got() {
         );
         ids.insert(0, id);
     }
-    let page = rig.json(&["list"]).await;
+    let page = fixture.json(&["list"]).await;
     let listed = page["rejects"].as_array().unwrap().iter();
     let listed: Vec<_> = listed.map(|it| it["delivery"].as_str().unwrap()).collect();
     assert_eq!(listed, ids);
-    let unknown = rig.text(&["list", "--status", "404"]).await;
-    let told = "no such source: /prod/in/acme/orders; near: /in/acme/orders\n1 rejection\n";
-    assert!(unknown.ends_with(told), "{unknown}");
-    let cut = rig
+    let unknown = fixture.text(&["list", "--status", "404"]).await;
+    let reported = "no such source: /prod/in/acme/orders; near: /in/acme/orders\n1 rejection\n";
+    assert!(unknown.ends_with(reported), "{unknown}");
+    let cut = fixture
         .text(&["list", "--source", "/acme/orders", "--limit", "2"])
         .await;
     assert!(
         cut.ends_with("the newest 2 of 5 rejections; to see all, use `--limit 5`\n"),
         "{cut}"
     );
-    let unread = rig.text(&["show", &ids[2]]).await;
+    let unread = fixture.text(&["show", &ids[2]]).await;
     assert_contains(&unread, " 300000 bytes, no digest\n");
     // A large body is hashed only after the response has been sent.
     let digest = HEXLOWER.encode(&sha256(large.as_bytes()));
     until("the digest", async || {
-        rig.json(&["show", &ids[1]]).await["request"]["body_sha256"] == *digest
+        fixture.json(&["show", &ids[1]]).await["request"]["body_sha256"] == *digest
     })
     .await;
 }
 
 #[tokio::test]
-async fn no_credential_is_kept_wherever_it_stands() {
+async fn no_credential_is_stored_from_any_part_of_a_request() {
     let token = "[tenants.acme.sources.token]\nplugin = \"token\"\nsecrets.secret = [\"env:SECRET\"]\n\
                  options.token = \"header:X-Code\"\n";
-    let rig = rig(token).await;
+    let fixture = fixture(token).await;
     let after_word = format!("Token  {SECRET}");
     let headers = [
         ("X-Worded", after_word.as_str()),
@@ -221,8 +221,8 @@ async fn no_credential_is_kept_wherever_it_stands() {
         ("/in/acme/none", 404, "…"),
     ] {
         let request = raw::request("POST", &format!("{path}?hush&a=hush"), &headers, b"hush");
-        let delivery = rig.refused(status, &request).await;
-        let shown = rig.text(&["show", &delivery]).await;
+        let delivery = fixture.assert_rejected(status, &request).await;
+        let shown = fixture.text(&["show", &delivery]).await;
         assert_contains(&shown, &format!("POST {path}?…\n"));
         assert_contains(&shown, " user-agent: Provider/1.0\n");
         assert_contains(&shown, &format!(" x-request-id: {id}\n"));
@@ -230,15 +230,15 @@ async fn no_credential_is_kept_wherever_it_stands() {
             assert_contains(&shown, &format!(" {}: ", name.to_lowercase()));
         }
     }
-    let all = rig.json(&["list"]).await.to_string();
+    let all = fixture.json(&["list"]).await.to_string();
     assert!(!all.contains("hush") && !all.contains(SECRET), "{all}");
 }
 
 #[tokio::test]
-async fn a_strangers_text_is_shown_harmless_and_cut() {
+async fn a_unauthenticated_requests_text_is_shown_harmless_and_cut() {
     // A terminal treats U+009B as the start of a control sequence, and U+202E reverses the text direction.
     const OBEYED: &str = "\u{9b}2J\u{202e}";
-    let rig = rig("").await;
+    let fixture = fixture("").await;
     let long = format!("{OBEYED}\t{}", "x".repeat(280));
     let names: Vec<_> = (0..90).map(|n| format!("X-Note-{n}")).collect();
     let mut headers = vec![("User-Agent", OBEYED)];
@@ -246,35 +246,35 @@ async fn a_strangers_text_is_shown_harmless_and_cut() {
     for (path, status) in [(ORDERS, 401), ("", 404)] {
         let target = format!("{path}/{OBEYED}{}", "x".repeat(2000));
         let request = raw::request("POST", &target, &headers, b"{}");
-        let id = rig.refused(status, &request).await;
+        let id = fixture.assert_rejected(status, &request).await;
         for arguments in [
             &["show", &id][..],
             &["show", &id, "--json"],
             &["list", "--json"],
         ] {
-            let printed = rig.text(arguments).await;
+            let printed = fixture.text(arguments).await;
             assert_contains(&printed, r"\u009b2J\u202e");
             assert!(!printed.contains(['\u{9b}', '\u{202e}', '\t']), "{printed}");
         }
-        let reject = rig.json(&["show", &id]).await;
+        let reject = fixture.json(&["show", &id]).await;
         assert!(reject.to_string().len() < 6000, "{reject}");
         let left_out = &reject["request"]["headers_left_out"];
         assert!(left_out.as_u64().unwrap() > 40, "{reject}");
-        let shown = rig.text(&["show", &id]).await;
+        let shown = fixture.text(&["show", &id]).await;
         assert!(
             shown.ends_with(&format!(" and {left_out} more\n")),
             "{shown}"
         );
     }
-    let listed = rig.text(&["list"]).await;
+    let listed = fixture.text(&["list"]).await;
     assert_contains(&listed, r"no such source: /\u009b2J\u202e");
 }
 
 #[tokio::test]
 async fn floods_leave_the_newest_and_hide_nothing_else() {
-    let rig = rig("").await;
-    let rare = rig
-        .refused(405, &raw::request("DELETE", ORDERS, &[], b""))
+    let fixture = fixture("").await;
+    let rare = fixture
+        .assert_rejected(405, &raw::request("DELETE", ORDERS, &[], b""))
         .await;
     for round in 0..10 {
         let mut flood = String::new();
@@ -282,16 +282,18 @@ async fn floods_leave_the_newest_and_hide_nothing_else() {
             let _ = write!(flood, "GET /in/no-{round}/{n} HTTP/1.1\r\nhost: x\r\n\r\n");
         }
         flood.push_str("GET /last HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n");
-        rig.refused(404, flood.as_bytes()).await;
+        fixture.assert_rejected(404, flood.as_bytes()).await;
     }
     let mut last = String::new();
     for _ in 0..200 {
-        last = rig.refused(401, &signed(ORDERS, "{ }", "{}")).await;
+        last = fixture
+            .assert_rejected(401, &signed(ORDERS, "{ }", "{}"))
+            .await;
     }
-    let unknown = rig.json(&["list", "--status", "404"]).await;
+    let unknown = fixture.json(&["list", "--status", "404"]).await;
     assert_eq!(unknown["total"], 50);
     assert_eq!(unknown["rejects"][1]["request"]["path"], "/in/no-9/999");
-    let own = rig
+    let own = fixture
         .json(&["list", "--source", "acme/orders", "--limit", "1000"])
         .await;
     let own = own["rejects"].as_array().unwrap();
@@ -305,29 +307,31 @@ async fn floods_leave_the_newest_and_hide_nothing_else() {
         .filter(|it| it["explanation"]["would_fit"].is_string());
     assert!(explained.count() >= 10);
     let plain = own.iter().find(|it| it["explanation"].is_null()).unwrap();
-    let shown = rig
+    let shown = fixture
         .text(&["show", plain["delivery"].as_str().unwrap()])
         .await;
     assert_contains(&shown, "explanation  not diagnosed");
 }
 
 #[tokio::test]
-async fn refusals_outlast_a_reload_and_what_is_not_there_is_said() {
-    let rig = rig("").await;
-    let id = rig.refused(401, &signed(ORDERS, "{}", "[]")).await;
-    let config = rig.directory.path().join("hookgate.toml");
+async fn rejections_survive_a_reload_and_missing_ones_are_reported() {
+    let fixture = fixture("").await;
+    let id = fixture
+        .assert_rejected(401, &signed(ORDERS, "{}", "[]"))
+        .await;
+    let config = fixture.directory.path().join("hookgate.toml");
     let renamed = std::fs::read_to_string(&config)
         .unwrap()
         .replace(".orders]", ".later]");
     std::fs::write(config, renamed).unwrap();
     until("the reload", async || {
-        rig.run(&["list", "--source", "acme/later"]).await == (Some(0), "0 rejections\n".into())
+        fixture.run(&["list", "--source", "acme/later"]).await == (Some(0), "0 rejections\n".into())
     })
     .await;
-    let newest = rig.json(&["show", "--source", "acme/orders"]).await;
+    let newest = fixture.json(&["show", "--source", "acme/orders"]).await;
     assert_eq!(newest["delivery"], *id);
     let other = "00000000-0000-7000-8000-000000000000";
-    for (arguments, code, says) in [
+    for (arguments, code, message) in [
         (
             &["show", other][..],
             1,
@@ -345,9 +349,9 @@ async fn refusals_outlast_a_reload_and_what_is_not_there_is_said() {
             "write the source as TENANT/SOURCE",
         ),
     ] {
-        let (got, printed) = rig.run(arguments).await;
+        let (got, printed) = fixture.run(arguments).await;
         assert!(
-            got == Some(code) && printed.contains(says),
+            got == Some(code) && printed.contains(message),
             "{got:?}: {printed}"
         );
     }

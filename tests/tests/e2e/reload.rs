@@ -18,7 +18,7 @@ use rustix::process::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::world::{self, head, order, plugin};
+use crate::setup::{self, head, order, plugin};
 
 /// The number of reloads in the load test. `SENDERS` is the number of connections that deliver in the meantime.
 const SWAPS: usize = 200;
@@ -75,7 +75,7 @@ fn replace(path: &Path, content: impl AsRef<[u8]>) {
 
 /// Creates a gateway directory whose plugin directory is a symbolic link, as in a Kubernetes volume mount.
 fn site(watch: &str) -> TempDir {
-    let at = world::directory();
+    let at = setup::directory();
     for (n, key) in KEYS.iter().enumerate() {
         fs::write(at.path().join(format!("key{n}")), key).unwrap();
     }
@@ -110,10 +110,10 @@ async fn reload(gateway: &Gateway, result: &str, before: i64) {
     reload_within(DEADLINE, gateway, result, before).await;
 }
 
-async fn reload_within(patience: Duration, gateway: &Gateway, result: &str, before: i64) {
-    let what = format!("a reload that is {result}, after {before}");
+async fn reload_within(limit: Duration, gateway: &Gateway, result: &str, before: i64) {
+    let description = format!("a reload that is {result}, after {before}");
     let is_counted = || async { gateway.reloads(result).await > before };
-    until_within(patience, &what, is_counted).await;
+    until_within(limit, &description, is_counted).await;
 }
 
 /// Sends deliveries until `stop` is set. Returns the number that were accepted.
@@ -127,10 +127,10 @@ async fn deliver(
     let mut accepted = 0;
     while !stop.load(Ordering::SeqCst) {
         let id = format!("{sender}-{accepted}");
-        let answer = to.send(&signed(&id, true)).await;
-        assert_eq!(answer.status, 401, "{id}, with the signatures exchanged");
-        let answer = to.send(&signed(&id, false)).await;
-        assert_eq!(answer.status, 202, "{id}");
+        let response = to.send(&signed(&id, true)).await;
+        assert_eq!(response.status, 401, "{id}, with the signatures exchanged");
+        let response = to.send(&signed(&id, false)).await;
+        assert_eq!(response.status, 202, "{id}");
         accepted += 1;
         all.fetch_add(2, Ordering::SeqCst);
     }
@@ -149,7 +149,7 @@ async fn precompile_variants() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn two_hundred_swaps_under_load_fail_no_delivery_and_judge_none_wrongly() {
+async fn two_hundred_swaps_under_load_fail_no_delivery_and_misclassify_none() {
     precompile_variants().await;
     let at = site("20ms");
     let path = |name: &str| at.path().join(name);
@@ -197,7 +197,7 @@ async fn two_hundred_swaps_under_load_fail_no_delivery_and_judge_none_wrongly() 
 }
 
 #[tokio::test]
-async fn a_broken_plugin_dropped_in_changes_nothing_and_says_why() -> io::Result<()> {
+async fn a_broken_plugin_dropped_in_changes_nothing_and_reports_why() -> io::Result<()> {
     let at = site("20ms");
     let gateway = Gateway::serve(at.path(), &[]).await;
     assert_eq!(readyz(&gateway).await["refused_change"], Value::Null);
@@ -222,8 +222,7 @@ async fn a_broken_plugin_dropped_in_changes_nothing_and_says_why() -> io::Result
 }
 
 #[tokio::test]
-async fn a_plugin_that_is_in_use_and_goes_and_a_configuration_with_a_mistake_are_refused()
--> io::Result<()> {
+async fn removing_a_used_plugin_and_an_invalid_configuration_are_rejected() -> io::Result<()> {
     let at = site("0s");
     // Use a name that no shipped provider has, because a shipped provider would serve as the fallback.
     let (own, file) = (
@@ -236,19 +235,19 @@ async fn a_plugin_that_is_in_use_and_goes_and_a_configuration_with_a_mistake_are
     )?;
     fs::write(&file, version(0, "0s").replace("\"hmac\"", "\"own\""))?;
     let gateway = Gateway::serve(at.path(), &[]).await;
-    let mut refused = 0;
-    let mut why = async |what: &str| {
+    let mut rejected = 0;
+    let mut why = async |description: &str| {
         gateway.signal(Signal::HUP).unwrap();
-        reload(&gateway, "refused", refused).await;
-        refused += 1;
+        reload(&gateway, "refused", rejected).await;
+        rejected += 1;
         let why = readyz(&gateway).await["refused_change"]
             .as_str()
             .unwrap()
             .to_owned();
-        assert_contains(&why, what);
-        let id = format!("{refused}");
-        let answer = gateway.send(&signed(&id, false)).await;
-        assert_eq!(answer.status, 202, "{what}");
+        assert_contains(&why, description);
+        let id = format!("{rejected}");
+        let response = gateway.send(&signed(&id, false)).await;
+        assert_eq!(response.status, 202, "{description}");
     };
     fs::remove_file(own)?;
     why("/acme/orders: ").await;
@@ -275,7 +274,7 @@ async fn a_rotated_secret_a_new_source_and_a_source_that_is_gone_take_effect() -
     reload(&gateway, "taken", 0).await;
     assert_eq!(to.deliver(&signed("2", false)).await?.status, 401);
     fs::write(at.path().join("new"), "the secret of the new source")?;
-    let more = world::orders("acme", "new", "NONE").replace("env:NONE", "file:new");
+    let more = setup::orders("acme", "new", "NONE").replace("env:NONE", "file:new");
     let both = version(0, "20ms") + &more;
     replace(&at.path().join("hookgate.toml"), &both);
     reload(&gateway, "taken", 1).await;
@@ -294,7 +293,7 @@ async fn without_idle_metrics_sources_and_destinations_appear_when_used() -> io:
         "{}[destinations.app]\nurl = 'http://127.0.0.1:{}'\nallow_private = true\nsecrets = ['file:app']\n\
          [[routes]]\nto = ['app']\n",
         version(0, "0s").replace("[admin]\n", "[admin]\nidle_metrics = false\n"),
-        world::port()
+        setup::port()
     );
     fs::write(
         at.path().join("app"),
@@ -322,7 +321,7 @@ async fn without_idle_metrics_sources_and_destinations_appear_when_used() -> io:
 /// Opening a named pipe blocks until it has a writer. If the file watcher did that, it would miss all later changes and
 /// the process could never exit.
 #[tokio::test]
-async fn a_pipe_among_the_plugins_holds_up_neither_reloads_nor_the_end() {
+async fn a_pipe_among_the_plugins_blocks_neither_reloads_nor_the_end() {
     let at = site("20ms");
     let gateway = Gateway::serve(at.path(), &[]).await;
     let pipe = at.path().join("plugins/pipe.wasm");
@@ -332,10 +331,10 @@ async fn a_pipe_among_the_plugins_holds_up_neither_reloads_nor_the_end() {
         replace(&at.path().join("hookgate.toml"), version(n, "20ms"));
         reload(&gateway, "taken", before).await;
     }
-    let answer = gateway.send(&signed("1", false)).await;
-    assert_eq!(answer.status, 202);
+    let response = gateway.send(&signed("1", false)).await;
+    assert_eq!(response.status, 202);
     assert_eq!(gateway.reloads("refused").await, 0);
-    let ended = tokio::time::timeout(DEADLINE, gateway.terminate()).await;
-    let ended = ended.expect("the process does not end");
-    assert!(ended.unwrap().success());
+    let exit = tokio::time::timeout(DEADLINE, gateway.terminate()).await;
+    let exit = exit.expect("the process does not end");
+    assert!(exit.unwrap().success());
 }

@@ -4,9 +4,9 @@
 mod chaos;
 mod claims;
 mod copies;
-mod herd;
 mod letters;
 mod outage;
+mod overload;
 pub mod site;
 mod stale;
 mod story;

@@ -24,7 +24,7 @@ use serde_json::{Value, json};
 
 use crate::payloads::events::{accept, event};
 use crate::payloads::site::{AppSite, SECRET};
-use crate::world::{self, blocks};
+use crate::setup::{self, blocks};
 
 // These settings use dotted keys, so they must precede all sections.
 
@@ -103,8 +103,8 @@ fn requests(site: &AppSite, name: &str) -> Vec<RecordedRequest> {
 
 /// Waits until [`requests`] has at least `count` requests, and returns all of them.
 async fn received(site: &AppSite, name: &str, count: usize) -> Vec<RecordedRequest> {
-    let what = format!("{name} receives {count} requests");
-    until_within(PATIENCE, &what, async || {
+    let description = format!("{name} receives {count} requests");
+    until_within(PATIENCE, &description, async || {
         requests(site, name).len() >= count
     })
     .await;

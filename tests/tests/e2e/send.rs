@@ -6,7 +6,7 @@ use hookgate_tests::assert::assert_contains;
 use hookgate_tests::gateway::{self, Gateway};
 use tempfile::TempDir;
 
-use crate::world;
+use crate::setup;
 
 const SECRET: (&str, &str) = ("SEND_SECRET", "00112233445566778899aabbccddeeff");
 const PUBLIC: (&str, &str) = (
@@ -39,7 +39,7 @@ secrets.secret = ["env:SEND_SECRET"]
 
 /// Creates a directory whose configuration has all the sources in `SOURCES`.
 fn configured() -> TempDir {
-    world::configured(&(world::head() + SOURCES))
+    setup::configured(&(setup::head() + SOURCES))
 }
 
 /// Runs `hookgate send`. Returns whether it succeeded, and its combined standard output and standard error.
@@ -47,33 +47,33 @@ async fn send(directory: &Path, arguments: &[&str]) -> (bool, String) {
     let mut command = gateway::command(directory);
     command.arg("send").args(arguments).envs([SECRET, PUBLIC]);
     let output = command.output().await.expect("the command");
-    let said = [output.stdout, output.stderr].concat();
-    let said = String::from_utf8(said).expect("text");
-    assert!(!said.contains(SECRET.1), "{said}");
-    (output.status.success(), said)
+    let printed = [output.stdout, output.stderr].concat();
+    let printed = String::from_utf8(printed).expect("text");
+    assert!(!printed.contains(SECRET.1), "{printed}");
+    (output.status.success(), printed)
 }
 
 #[tokio::test]
-async fn what_is_sent_is_accepted_and_stands_in_the_queue() {
+async fn a_sent_sample_is_accepted_and_queued() {
     let directory = configured();
     let gateway = Gateway::serve(directory.path(), &[SECRET, PUBLIC]).await;
     let to = format!("http://{}", gateway.ingress);
     for source in ["shopify", "slack", "standard", "twilio"] {
         let path = format!("acme/{source}");
-        let (good, said) = send(directory.path(), &[&path, "--to", &to]).await;
-        assert!(good, "{source}: {said}");
-        assert_contains(&said, "hookgate-delivery: ");
+        let (good, output) = send(directory.path(), &[&path, "--to", &to]).await;
+        assert!(good, "{source}: {output}");
+        assert_contains(&output, "hookgate-delivery: ");
     }
     let twice = ["acme/shopify", "--to", &to, "--id", "one", "--count", "2"];
-    let (good, said) = send(directory.path(), &twice).await;
-    assert!(good && said.contains("202 Accepted\n"), "{said}");
-    assert_contains(&said, "hookgate-duplicate: true\n");
+    let (good, output) = send(directory.path(), &twice).await;
+    assert!(good && output.contains("202 Accepted\n"), "{output}");
+    assert_contains(&output, "hookgate-duplicate: true\n");
     assert_eq!(gateway.queued().await.len(), 5);
     gateway.terminate().await.unwrap();
 }
 
 #[tokio::test]
-async fn what_cannot_be_sent_is_said_with_a_reason() {
+async fn a_failure_to_send_is_reported_with_its_reason() {
     let directory = configured();
     let nobody = ["acme/nobody"];
     let misspelt = ["acme/slakc"];
@@ -103,22 +103,22 @@ async fn what_cannot_be_sent_is_said_with_a_reason() {
         (&no_gateway, "cannot reach the gateway at 127.0.0.1:1"),
     ];
     for (arguments, reason) in cases {
-        let (good, said) = send(directory.path(), arguments).await;
-        assert!(!good && said.contains(reason), "{arguments:?}: {said}");
+        let (good, output) = send(directory.path(), arguments).await;
+        assert!(!good && output.contains(reason), "{arguments:?}: {output}");
     }
 }
 
 /// Writes a self-signed certificate and its key to files named after `name`. The certificate's host name is never
 /// resolved.
 fn certificate(directory: &Path, name: &str) {
-    let made = rcgen::generate_simple_self_signed(["hooks.example".to_owned()]);
-    let made = made.expect("a certificate");
+    let created = rcgen::generate_simple_self_signed(["hooks.example".to_owned()]);
+    let created = created.expect("a certificate");
     let write = |end: &str, text: String| {
         let file = directory.join(format!("{name}{end}"));
         std::fs::write(file, text).expect("a file");
     };
-    write(".pem", made.cert.pem());
-    write(".key", made.signing_key.serialize_pem());
+    write(".pem", created.cert.pem());
+    write(".key", created.signing_key.serialize_pem());
 }
 
 #[tokio::test]
@@ -135,11 +135,11 @@ async fn a_gateway_that_listens_with_tls_is_known_by_the_certificate_of_its_conf
     tls("own");
     let gateway = Gateway::serve(directory.path(), &[SECRET, PUBLIC]).await;
     let to = format!("https://{}", gateway.ingress);
-    let (good, said) = send(directory.path(), &["acme/slack", "--to", &to]).await;
-    assert!(good, "{said}");
+    let (good, output) = send(directory.path(), &["acme/slack", "--to", &to]).await;
+    assert!(good, "{output}");
     assert!(
-        said.starts_with(&format!("POST {to}/in/acme/slack\n")),
-        "{said}"
+        output.starts_with(&format!("POST {to}/in/acme/slack\n")),
+        "{output}"
     );
     assert_eq!(gateway.queued().await.len(), 1);
     // Under a configuration with a different certificate, `send` does not trust this gateway and sends it no sample.
@@ -151,7 +151,7 @@ async fn a_gateway_that_listens_with_tls_is_known_by_the_certificate_of_its_conf
     let file = elsewhere.path().join("hookgate.toml");
     let tls = "[server]\ntls_certificate = \"other.pem\"\ntls_key = \"other.key\"";
     std::fs::write(&file, config.replace("[server]", tls)).unwrap();
-    let (good, said) = send(elsewhere.path(), &["acme/slack", "--to", &to]).await;
-    assert!(!good && said.contains("certificate"), "{said}");
+    let (good, output) = send(elsewhere.path(), &["acme/slack", "--to", &to]).await;
+    assert!(!good && output.contains("certificate"), "{output}");
     assert_eq!(gateway.queued().await.len(), 1);
 }

@@ -25,10 +25,10 @@ use hookgate_tests::worker::Destination;
 use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::world;
+use crate::setup;
 
 const SECRET: &str = "a secret of the provider";
-const ENVIRONMENT: [(&str, &str); 2] = [("SECRET", SECRET), world::SHORT_TIMERS];
+const ENVIRONMENT: [(&str, &str); 2] = [("SECRET", SECRET), setup::SHORT_TIMERS];
 
 /// A directory with a `hookgate.toml`. The file is not polled, so that a test decides when it is reloaded.
 struct SingleSite {
@@ -56,7 +56,7 @@ impl Application {
         format!(
             "{}[tenants.{name}.destinations.app]\nurl = '{}'\nallow_private = true\n{more}\n\
              [[tenants.{name}.routes]]\nto = ['app']\n",
-            world::orders(name, "orders", "SECRET"),
+            setup::orders(name, "orders", "SECRET"),
             self.url
         )
     }
@@ -82,13 +82,13 @@ impl std::ops::Deref for SingleSite {
 
 impl SingleSite {
     fn new(sections: &str) -> Self {
-        let admin = format!("[admin]\nlisten = \"127.0.0.1:{}\"", world::port());
-        let head = world::head().replace("[admin]\nlisten = \"127.0.0.1:0\"", &admin);
+        let admin = format!("[admin]\nlisten = \"127.0.0.1:{}\"", setup::port());
+        let head = setup::head().replace("[admin]\nlisten = \"127.0.0.1:0\"", &admin);
         let site = Self {
-            site: Site::for_gateway(world::directory(), &ENVIRONMENT),
+            site: Site::for_gateway(setup::directory(), &ENVIRONMENT),
             head: format!("{head}watch = '0s'\n[retry]\nfirst = '10ms'\nmost = '100ms'\n"),
         };
-        world::configure(site.path(), "").unwrap();
+        setup::configure(site.path(), "").unwrap();
         site.configure(sections);
         site
     }
@@ -99,14 +99,14 @@ impl SingleSite {
 
     /// Changes the file, sends SIGHUP, and returns whether the change was applied.
     async fn reload(&self, gateway: &Gateway, sections: &str) -> bool {
-        let (taken, refused) = (
+        let (taken, rejected) = (
             gateway.reloads("taken").await,
             gateway.reloads("refused").await,
         );
         self.configure(sections);
         gateway.signal(Signal::HUP).unwrap();
         until("the reload ends", async || {
-            gateway.reloads("taken").await > taken || gateway.reloads("refused").await > refused
+            gateway.reloads("taken").await > taken || gateway.reloads("refused").await > rejected
         })
         .await;
         gateway.reloads("taken").await > taken
@@ -125,12 +125,12 @@ async fn run(directory: &Path, arguments: &str, code: i32) -> String {
 
 /// Sends an order whose ordering key is the first letter of its id.
 async fn send(gateway: &Gateway, tenant: &str, id: &str) {
-    let order = world::order(&format!("{tenant}/orders"), SECRET, id, &id[..1], "");
+    let order = setup::order(&format!("{tenant}/orders"), SECRET, id, &id[..1], "");
     gateway.assert_status(&order, 202).await;
 }
 
 /// Waits until the queue and all backlogs are empty.
-async fn emptied(gateway: &Gateway) {
+async fn until_drained(gateway: &Gateway) {
     gateway.until_dequeued().await;
     until("the backlogs are empty", async || {
         !gateway

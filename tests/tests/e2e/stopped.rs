@@ -9,47 +9,47 @@ use std::time::Duration;
 use hookgate_backends::proxy::Moment;
 use hookgate_tests::gateway::{Gateway, provider_id};
 use hookgate_tests::poll::DEADLINE;
-use hookgate_tests::provider::{Answer, Connection, Signed};
+use hookgate_tests::provider::{Connection, Response, Signed};
 use rustix::process::Signal;
 use serde_json::Value;
 use tokio::time::timeout;
 
-use crate::world;
+use crate::setup;
 
 /// The provider's timeout. The gateway gives up after 70% of it.
-const PROVIDER_WAITS: Duration = Duration::from_millis(400);
+const PROVIDER_TIMEOUT: Duration = Duration::from_millis(400);
 
 /// Returns a plugin that accepts every delivery, takes the event id from the `x-id` header, and declares a short
 /// provider timeout.
 fn impatient() -> Vec<u8> {
     let manifest = format!(
         r#"{{"v":1,"name":"impatient","version":"1","timeout_ms":{}}}"#,
-        PROVIDER_WAITS.as_millis()
+        PROVIDER_TIMEOUT.as_millis()
     );
-    world::component(&manifest, include_str!("../../guests/accept.wat"))
+    setup::component(&manifest, include_str!("../../guests/accept.wat"))
 }
 
-/// Starts a gateway that suspends itself the first time it reaches the fail point `place`, if one is given.
-async fn gateway(directory: &Path, place: Option<&str>) -> Gateway {
-    let failpoints = place.map(|place| format!("{place}=1*return(stop)"));
+/// Starts a gateway that suspends itself the first time it reaches the fail point `point`, if one is given.
+async fn gateway(directory: &Path, point: Option<&str>) -> Gateway {
+    let failpoints = point.map(|point| format!("{point}=1*return(stop)"));
     let environment = [("FAILPOINTS", failpoints.as_deref().unwrap_or_default())];
     Gateway::serve(directory, &environment).await
 }
 
-async fn deliver(gateway: &Gateway, signed: &Signed) -> Answer {
-    let answer = timeout(DEADLINE, Connection::to(gateway.ingress).deliver(signed)).await;
-    answer.expect("an answer in time").expect("an answer")
+async fn deliver(gateway: &Gateway, signed: &Signed) -> Response {
+    let response = timeout(DEADLINE, Connection::to(gateway.ingress).deliver(signed)).await;
+    response.expect("a response in time").expect("a response")
 }
 
 /// Keeps the gateway suspended at its fail point for longer than any timeout, while the provider retries. Returns the
 /// responses to the first attempt and to the retry.
-async fn told(gateway: &Gateway, signed: &Signed) -> [Answer; 2] {
+async fn send_while_suspended(gateway: &Gateway, signed: &Signed) -> [Response; 2] {
     let retried = async {
         gateway.until_suspended().await;
         let retry = deliver(gateway, signed);
         let continued = async {
             // This sleep is deliberate: the test is about time passing while the gateway is suspended.
-            tokio::time::sleep(2 * PROVIDER_WAITS).await;
+            tokio::time::sleep(2 * PROVIDER_TIMEOUT).await;
             assert!(gateway.is_stopped().expect("the process is there"));
             gateway.signal(Signal::CONT).expect("the process is there");
         };
@@ -58,27 +58,27 @@ async fn told(gateway: &Gateway, signed: &Signed) -> [Answer; 2] {
     tokio::join!(deliver(gateway, signed), retried).into()
 }
 
-async fn stop_at(place: &str) {
-    let config = world::head() + "\n[tenants.acme.sources.shop]\nplugin = \"impatient\"\n";
-    let directory = world::configured(&config);
+async fn stop_at(point: &str) {
+    let config = setup::head() + "\n[tenants.acme.sources.shop]\nplugin = \"impatient\"\n";
+    let directory = setup::configured(&config);
     fs::write(directory.path().join("plugins/impatient.wasm"), impatient()).expect("a plugin");
-    let stopping = gateway(directory.path(), Some(place)).await;
+    let stopping = gateway(directory.path(), Some(point)).await;
     let signed = Signed::post("acme/shop", &[("x-id", "e-1")], "{}");
-    let [first, retry] = told(&stopping, &signed).await;
+    let [first, retry] = send_while_suspended(&stopping, &signed).await;
     let late = deliver(&stopping, &signed).await;
     assert!(
         [202, 503].contains(&first.status) && !first.duplicate,
-        "{place}: at first {first:?}"
+        "{point}: at first {first:?}"
     );
-    for answer in [&retry, &late] {
+    for response in [&retry, &late] {
         assert!(
-            answer.status == 200 && answer.duplicate,
-            "{place}: then {answer:?}"
+            response.status == 200 && response.duplicate,
+            "{point}: then {response:?}"
         );
     }
-    assert_eq!(retry.body, late.body, "{place}");
-    if first.is_promise() {
-        assert_eq!(first.body, late.body, "{place}");
+    assert_eq!(retry.body, late.body, "{point}");
+    if first.is_success() {
+        assert_eq!(first.body, late.body, "{point}");
     }
     stopping.stop().await;
     let next = gateway(directory.path(), None).await;
@@ -90,25 +90,25 @@ async fn stop_at(place: &str) {
     assert_eq!(
         ids,
         ["e-1"],
-        "{place}: {events:#?}\nat first {first:?}\nnow {:?}",
+        "{point}: {events:#?}\nat first {first:?}\nnow {:?}",
         Moment::now()
     );
-    let promised: Value = serde_json::from_slice(&late.body).expect("the answer is JSON");
+    let accepted: Value = serde_json::from_slice(&late.body).expect("the answer is JSON");
     let context = events[0]["attributes"]["hookgate"].as_str();
     let context: Value = serde_json::from_str(context.unwrap_or_default()).expect("JSON");
-    assert_eq!(promised["delivery_id"], context["delivery"], "{place}");
+    assert_eq!(accepted["delivery_id"], context["delivery"], "{point}");
 }
 
 #[tokio::test]
 async fn an_event_whose_process_was_stopped_is_there_once_and_its_retry_is_a_duplicate() {
-    let places = [
+    let points = [
         "before-commit",
         "inside-commit",
         "after-commit",
         "before-answer",
         "inside-answer",
     ];
-    let stops = places.map(|place| tokio::spawn(stop_at(place)));
+    let stops = points.map(|point| tokio::spawn(stop_at(point)));
     for stop in stops {
         stop.await.expect("nothing lost and nothing doubled");
     }

@@ -29,9 +29,9 @@ use hookgate_tests::site::Site;
 use hookgate_tests::worker::{self, Destination, Worker};
 use serde_json::Value;
 
-use crate::consume::{ACCESS_SECRET, Consumed};
-use crate::remote::site::stand_in;
-use crate::world::{self, port};
+use crate::consume::{ACCESS_SECRET, QueueSite};
+use crate::remote::site::emulator;
+use crate::setup::{self, port};
 
 const TABLE: &str = "parking";
 /// The prefix of the event names that the mock destination records.
@@ -51,7 +51,7 @@ enum Parking {
 
 /// A gateway, a mock destination, and a directory for workers that connect the two.
 struct WorkerSite {
-    consumed: Consumed,
+    consumed: QueueSite,
     destination: Destination,
     /// The destination's URL.
     url: String,
@@ -78,7 +78,7 @@ impl WorkerSite {
     }
 
     async fn parking(parking: Parking, more: &str) -> Self {
-        let site = Self::beside(Consumed::start(more).await, parking).await;
+        let site = Self::beside(QueueSite::start(more).await, parking).await;
         match parking {
             Parking::File => {}
             Parking::Table => {
@@ -88,13 +88,13 @@ impl WorkerSite {
             Parking::TableWithoutBacklog => {
                 create_table(&site.dynamodb, &site.account).await;
             }
-            Parking::Database => drop(said(site.path(), "migrate", 0).await),
+            Parking::Database => drop(run_cli(site.path(), "migrate", 0).await),
         }
         site
     }
 
     /// Creates a site for this gateway, without creating any tables that the parking store needs.
-    async fn beside(consumed: Consumed, parking: Parking) -> Self {
+    async fn beside(consumed: QueueSite, parking: Parking) -> Self {
         let account = Aws::account();
         let mut dynamodb = String::new();
         let parking = match parking {
@@ -118,7 +118,7 @@ endpoint = "{dynamodb}"
         let destination = Destination::default();
         let at = destination.listen().await.expect("a destination");
         let (directory, admin) = (
-            world::directory(),
+            setup::directory(),
             SocketAddr::from(([127, 0, 0, 1], port())),
         );
         let queue = format!("http://{}/000000000000", consumed.queue());
@@ -171,16 +171,16 @@ to = ["effects"]
     fn environment<'a>(&'a self, failpoints: &'a str) -> [(&'static str, &'a str); 4] {
         [
             ("FAILPOINTS", failpoints),
-            world::SHORT_TIMERS,
+            setup::SHORT_TIMERS,
             ("AWS_ACCESS_KEY_ID", &self.account),
             ("AWS_SECRET_ACCESS_KEY", "secret"),
         ]
     }
 
     /// Makes the destination reject the order `id` with `status`.
-    fn refuse(&self, id: &str, status: u16) {
+    fn reject(&self, id: &str, status: u16) {
         let event = format!("{SOURCE}{id}");
-        self.destination.refuse(&event, status);
+        self.destination.reject(&event, status);
     }
 
     async fn worker(&self, failpoints: &str) -> Worker {
@@ -202,17 +202,17 @@ to = ["effects"]
         started.unwrap_or_else(|error| panic!("{error}: {}", self.log()))
     }
 
-    /// Runs a worker that passes the fail point `place` `passes` times and is killed there the next time.
-    async fn killed_at(&self, place: &str, passes: usize) {
-        let doomed =
-            std::cell::RefCell::new(self.worker(&format!("{place}={passes}*off->return")).await);
-        let has_ended = || async { doomed.borrow_mut().has_ended() };
-        until_within(PARKING_DEADLINE, place, has_ended).await;
+    /// Runs a worker that passes the fail point `point` `passes` times and is killed there the next time.
+    async fn killed_at(&self, point: &str, passes: usize) {
+        let victim =
+            std::cell::RefCell::new(self.worker(&format!("{point}={passes}*off->return")).await);
+        let has_exited = || async { victim.borrow_mut().has_exited() };
+        until_within(PARKING_DEADLINE, point, has_exited).await;
     }
 
     /// Waits until the queue is empty, and so are the backlogs of the worker that has the configured admin address.
-    async fn emptied(&self) {
-        self.dequeued().await;
+    async fn until_drained(&self) {
+        self.until_dequeued().await;
         until_zero("events in the backlogs", || async {
             self.destinations().await.lines().map(backlog_size).sum()
         })
@@ -229,14 +229,14 @@ to = ["effects"]
 
     /// Returns the running worker's list of destinations, or nothing if no worker answers.
     async fn destinations(&self) -> String {
-        let answer = hookgate::http::client::get(self.admin, "/destinations").await;
-        answer.map_or(String::new(), |(_, body)| {
+        let response = hookgate::http::client::get(self.admin, "/destinations").await;
+        response.map_or(String::new(), |(_, body)| {
             String::from_utf8_lossy(&body).into()
         })
     }
 
     /// Waits until the queue is empty. Its events may still be in a backlog.
-    async fn dequeued(&self) {
+    async fn until_dequeued(&self) {
         let queue = self.consumed.consumer();
         let is_empty = || async { queue.depth().await == (0, 0) };
         until_within(PARKING_DEADLINE, "the queue is empty", is_empty).await;
@@ -285,17 +285,20 @@ pub async fn create_table(endpoint: &str, account: &str) -> aws_sdk_dynamodb::Cl
         .credentials_provider(Credentials::new(account, "secret", None, None, "tests"))
         .http_client(aws_smithy_http_client::Builder::new().build_http());
     let client = aws_sdk_dynamodb::Client::from_conf(config.build());
-    let mut made = client.create_table().table_name(TABLE);
+    let mut created = client.create_table().table_name(TABLE);
     for (name, kind) in [("pk", KeyType::Hash), ("sk", KeyType::Range)] {
         let attribute = AttributeDefinition::builder().attribute_name(name);
         let attribute = attribute.attribute_type(ScalarAttributeType::S).build();
         let key = KeySchemaElement::builder().attribute_name(name);
-        made = made
+        created = created
             .attribute_definitions(attribute.expect("an attribute"))
             .key_schema(key.key_type(kind).build().expect("a key"));
     }
-    let made = made.billing_mode(BillingMode::PayPerRequest).send().await;
-    made.expect("a table");
+    let created = created
+        .billing_mode(BillingMode::PayPerRequest)
+        .send()
+        .await;
+    created.expect("a table");
     client
 }
 
@@ -304,7 +307,7 @@ fn numbered(customer: &str, count: usize) -> Vec<String> {
 }
 
 /// Runs a command of the worker, and expects this exit code. Returns all that it printed.
-async fn said(directory: &Path, arguments: &str, code: i32) -> String {
+async fn run_cli(directory: &Path, arguments: &str, code: i32) -> String {
     let mut command = worker::command(directory);
     command.args(arguments.split(' '));
     cli::expect(&mut command, code).await.text()
@@ -314,7 +317,7 @@ async fn said(directory: &Path, arguments: &str, code: i32) -> String {
 fn environment<'a>(account: &'a str, failpoints: &'a str) -> [(&'static str, &'a str); 4] {
     [
         ("FAILPOINTS", failpoints),
-        world::SHORT_TIMERS,
+        setup::SHORT_TIMERS,
         ("AWS_ACCESS_KEY_ID", account),
         ("AWS_SECRET_ACCESS_KEY", "secret"),
     ]

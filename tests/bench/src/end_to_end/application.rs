@@ -99,10 +99,10 @@ impl Application {
         &self,
         provider: &mut Provider,
         rate: u32,
-        lasts: Duration,
+        duration: Duration,
     ) -> Result<[f64; 4]> {
         let first = provider.sent as usize;
-        let responses = provider.open_loop(rate, lasts).await?;
+        let responses = provider.open_loop(rate, duration).await?;
         if responses.failed > 0 {
             return Err(format!("{} events were not accepted", responses.failed).into());
         }

@@ -17,7 +17,7 @@ const ENDLESS: &str = "{% for a in range(9999) %}{% for b in range(9999) %}{% fo
     {% endfor %}{% endfor %}{% endfor %}0";
 /// Each tenant's events per second.
 const RATE: u32 = 100;
-const LASTS: Duration = Duration::from_secs(4);
+const DURATION: Duration = Duration::from_secs(4);
 
 async fn tenant(
     gateway: &Program,
@@ -69,7 +69,7 @@ pub async fn measure(program: &str) -> Result<()> {
             Program::start_with(program, "serve", &config, &text, &[("RUST_LOG", "off")])?;
         // The first template compiles the engine.
         let (mut provider, application) = tenant(&gateway, "warm-up", Some("{{ body.n }}")).await?;
-        provider.closed_loop(1, LASTS, 1).await?;
+        provider.closed_loop(1, DURATION, 1).await?;
         application.wait_for(&provider).await?;
 
         let (mut looping, _unused) = tenant(&gateway, "looping", Some(ENDLESS)).await?;
@@ -79,7 +79,7 @@ pub async fn measure(program: &str) -> Result<()> {
             row(&gateway, &mut provider, &application).await?,
         );
         let (load, beside) = tokio::try_join!(
-            looping.open_loop(RATE, LASTS),
+            looping.open_loop(RATE, DURATION),
             row(&gateway, &mut provider, &application)
         )?;
         table.push(format!("{name}, beside the loop"), beside);
@@ -97,7 +97,8 @@ async fn row(
     application: &Application,
 ) -> Result<[f64; 5]> {
     let (before, began) = (gateway.cpu_time()?, Instant::now());
-    let [p50, p99, arrival_p50, arrival_p99] = application.latencies(provider, RATE, LASTS).await?;
+    let [p50, p99, arrival_p50, arrival_p99] =
+        application.latencies(provider, RATE, DURATION).await?;
     let cores = gateway
         .cpu_time()?
         .saturating_sub(before)

@@ -14,14 +14,14 @@ pub struct Count {
     /// The number of events that were processed after a later event of the same key.
     pub out_of_order: usize,
     /// The number of processed events that were never acknowledged, such as a forged one.
-    pub unpromised: usize,
+    pub unexpected: usize,
 }
 
 impl Count {
-    pub fn of(effects: &[String], promised: &Keys) -> Self {
-        let mut places = HashMap::new();
-        for (key, events) in promised {
-            places.extend(
+    pub fn of(effects: &[String], accepted_events: &Keys) -> Self {
+        let mut positions = HashMap::new();
+        for (key, events) in accepted_events {
+            positions.extend(
                 events
                     .iter()
                     .enumerate()
@@ -34,32 +34,32 @@ impl Count {
         };
         let (mut had, mut latest) = (HashSet::new(), HashMap::new());
         for effect in effects {
-            match places.get(effect) {
-                None => count.unpromised += 1,
+            match positions.get(effect) {
+                None => count.unexpected += 1,
                 Some(_) if !had.insert(effect) => count.doubled += 1,
-                Some(&(key, place)) => {
-                    let latest = latest.entry(key).or_insert(place);
-                    count.out_of_order += usize::from(place < *latest);
-                    *latest = place.max(*latest);
+                Some(&(key, position)) => {
+                    let latest = latest.entry(key).or_insert(position);
+                    count.out_of_order += usize::from(position < *latest);
+                    *latest = position.max(*latest);
                 }
             }
         }
-        count.lost = places.len() - had.len();
+        count.lost = positions.len() - had.len();
         count
     }
 
     /// Adds the errors that occurred before the queue: any difference between the number of queued events and
-    /// `promises`, the number of events that got a 2xx.
-    pub fn against(mut self, promises: usize) -> Self {
-        let queued = self.effects + self.lost - self.doubled - self.unpromised;
-        self.lost += promises.saturating_sub(queued);
-        self.unpromised += queued.saturating_sub(promises);
+    /// `accepted`, the number of events that got a 2xx.
+    pub fn against(mut self, accepted: usize) -> Self {
+        let queued = self.effects + self.lost - self.doubled - self.unexpected;
+        self.lost += accepted.saturating_sub(queued);
+        self.unexpected += queued.saturating_sub(accepted);
         self
     }
 
     /// Returns whether every event was processed exactly once and in order, and nothing else was processed.
     pub fn is_exact(&self) -> bool {
-        self.lost + self.doubled + self.out_of_order + self.unpromised == 0
+        self.lost + self.doubled + self.out_of_order + self.unexpected == 0
     }
 }
 
@@ -72,7 +72,7 @@ impl fmt::Display for Count {
         write!(
             out,
             "{} lost, {} duplicated, {} out of order, {} never accepted",
-            self.lost, self.doubled, self.out_of_order, self.unpromised
+            self.lost, self.doubled, self.out_of_order, self.unexpected
         )
     }
 }
@@ -87,8 +87,9 @@ mod tests {
                 .map(str::to_owned)
                 .collect::<Vec<_>>()
         };
-        let promised = Keys::from([("a".into(), list("a1 a2 a3")), ("b".into(), list("b1"))]);
-        Count::of(&list(effects), &promised).to_string()
+        let accepted_events =
+            Keys::from([("a".into(), list("a1 a2 a3")), ("b".into(), list("b1"))]);
+        Count::of(&list(effects), &accepted_events).to_string()
     }
 
     #[test]
@@ -99,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn each_kind_of_broken_promise_is_counted() {
+    fn each_kind_of_violation_is_counted() {
         for (effects, expected) in [
             (
                 "",

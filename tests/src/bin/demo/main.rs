@@ -3,33 +3,33 @@
 //!
 //! The arguments name the plugins whose published example signatures the demo sends.
 
-mod book;
+mod delivery;
 mod effects;
+mod ingress;
+mod report;
+mod restart;
 mod site;
-mod storm;
-mod way_in;
-mod way_out;
 
 use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use book::{Book, say};
-use hookgate_tests::wait::{Failure, PATIENCE, until, within};
+use hookgate_tests::wait::{Failure, STEP_TIMEOUT, until, within};
+use report::{Report, print_line};
 
 /// The timeout for the whole run. It also ends a request to a program that hangs.
-const WHOLE_RUN: Duration = Duration::from_mins(5);
+const RUN_TIMEOUT: Duration = Duration::from_mins(5);
 
 // Use one thread, so that the providers cannot finish while the task that kills the gateway is waiting for a core.
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {
     match run().await {
         Ok(line) => {
-            say(&format!("\nOK: {line}"));
+            print_line(&format!("\nOK: {line}"));
             ExitCode::SUCCESS
         }
         Err(error) => {
-            say(&format!("\nFAILED: {error}"));
+            print_line(&format!("\nFAILED: {error}"));
             ExitCode::FAILURE
         }
     }
@@ -43,23 +43,23 @@ async fn run() -> Result<String, Failure> {
     }
     let directory = tempfile::tempdir()?;
     let story = Box::pin(story(directory.path(), &plugins));
-    let told = within(WHOLE_RUN, "the end of the demo", story).await;
-    told.map_err(|error| {
+    let reported = within(RUN_TIMEOUT, "the end of the demo", story).await;
+    reported.map_err(|error| {
         let kept = directory.keep();
         format!("{error}\nhint: logs and data are in {}", kept.display()).into()
     })
 }
 
 async fn story(directory: &Path, plugins: &[String]) -> Result<String, Failure> {
-    let mut book = Book::default();
+    let mut report = Report::default();
     let published = site::configure(directory, plugins)?;
     let gateway = site::start(directory).await?;
-    say(
+    print_line(
         "This demo sends webhooks through one Hookgate process to an example shop, all on this machine.\n\
          Hookgate writes each event to its embedded queue on disk before it responds with a 2xx status.",
     );
-    way_in::show(&mut book, gateway.ingress, &published).await?;
-    let gateway = storm::show(&mut book, gateway, directory).await?;
-    let count = way_out::show(&mut book, gateway, directory).await?;
-    book.close(count)
+    ingress::show(&mut report, gateway.ingress, &published).await?;
+    let gateway = restart::show(&mut report, gateway, directory).await?;
+    let count = delivery::show(&mut report, gateway, directory).await?;
+    report.close(count)
 }

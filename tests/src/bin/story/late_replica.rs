@@ -16,7 +16,7 @@ pub const ROW: Row<4> = Row {
     setting: "A user changes their name and then reads it four times in a row. The replica applies each commit 2 s late. A token\n\
         records a position in the primary's write-ahead log. A read with a token waits for the replica to reach that position,\n\
         and uses the primary if the wait times out.",
-    ways: [
+    approaches: [
         (
             "naive: read without a token",
             "the old name, from the replica",
@@ -36,28 +36,31 @@ pub const ROW: Row<4> = Row {
     ],
 };
 
-pub async fn tell() -> Result<[String; 4], Failure> {
+pub async fn run_scenario() -> Result<[String; 4], Failure> {
     // The standby inherits these settings. Autovacuum is off because its commits would also delay the replica.
     let primary = Postgres::start("recovery_min_apply_delay = 2s\nautovacuum = off", &[])?;
     let users = "CREATE TABLE users AS SELECT 'the old name' AS name";
     primary.connect("postgres").await?.ask(users).await;
     let replica = primary.standby()?;
-    let hasty = replicas(&primary, &replica, Duration::from_millis(200)).await?;
-    let patient = replicas(&primary, &replica, Duration::from_secs(3)).await?;
+    let short_wait = replicas(&primary, &replica, Duration::from_millis(200)).await?;
+    let long_wait = replicas(&primary, &replica, Duration::from_secs(3)).await?;
 
     // `token` returns an error inside the writing transaction, so the premature token is taken on a second connection.
-    let (mut writer, mut other) = (hasty.primary().get().await?, hasty.primary().get().await?);
+    let (mut writer, mut other) = (
+        short_wait.primary().get().await?,
+        short_wait.primary().get().await?,
+    );
     writer
         .batch_execute("BEGIN; UPDATE users SET name = 'the new name'")
         .await?;
-    let early = hasty.token(&mut other).await?;
+    let early = short_wait.token(&mut other).await?;
     writer.batch_execute("COMMIT").await?;
-    let right = hasty.token(&mut writer).await?;
+    let correct = short_wait.token(&mut writer).await?;
     Ok([
-        read(&hasty, None).await?,
-        read(&patient, Some(early)).await?,
-        read(&hasty, Some(right)).await?,
-        read(&patient, Some(right)).await?,
+        read(&short_wait, None).await?,
+        read(&long_wait, Some(early)).await?,
+        read(&short_wait, Some(correct)).await?,
+        read(&long_wait, Some(correct)).await?,
     ])
 }
 

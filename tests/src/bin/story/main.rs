@@ -20,12 +20,11 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use hookgate_tests::wait::{Failure, within};
-
-use stage::Stage;
+use stage::Environment;
 use table::Table;
 
 /// The timeout for the whole run. It also ends a request to a program that hangs.
-const WHOLE_RUN: Duration = Duration::from_mins(4);
+const RUN_TIMEOUT: Duration = Duration::from_mins(4);
 
 const HEAD: &str = "# Six webhook mistakes
 
@@ -52,11 +51,11 @@ async fn run() -> Result<(), Failure> {
     let directory = tempfile::tempdir()?;
     let story = Box::pin(story(directory.path()));
     // Handle Ctrl-C so that PostgreSQL shuts down cleanly and leaves no shared memory behind.
-    let told = tokio::select! {
-        told = within(WHOLE_RUN, "the end of the story", story) => told,
+    let reported = tokio::select! {
+        reported = within(RUN_TIMEOUT, "the end of the story", story) => reported,
         _ = tokio::signal::ctrl_c() => return Err("interrupted".into()),
     };
-    told.map_err(|error| {
+    reported.map_err(|error| {
         let kept = directory.keep();
         format!("{error}\nhint: logs and data are in {}", kept.display()).into()
     })
@@ -64,18 +63,24 @@ async fn run() -> Result<(), Failure> {
 
 async fn story(directory: &Path) -> Result<(), Failure> {
     let (begun, mut table) = (Instant::now(), Table::default());
-    say(HEAD);
-    let stage = Stage::new(directory)?;
-    say(&table.add(&slow_handler::ROW, slow_handler::tell(&stage).await?));
-    say(&table.add(&two_handlers::ROW, two_handlers::tell(&stage).await?));
-    say(&table.add(&order::ROW, order::tell(&stage).await?));
-    say(&table.add(&spellings::ROW, spellings::tell(&stage).await?));
-    say(&table.add(&poison::ROW, poison::tell(&stage).await?));
-    say(&table.add(&late_replica::ROW, late_replica::tell().await?));
+    print_line(HEAD);
+    let stage = Environment::new(directory)?;
+    print_line(&table.add(
+        &slow_handler::ROW,
+        slow_handler::run_scenario(&stage).await?,
+    ));
+    print_line(&table.add(
+        &two_handlers::ROW,
+        two_handlers::run_scenario(&stage).await?,
+    ));
+    print_line(&table.add(&order::ROW, order::run_scenario(&stage).await?));
+    print_line(&table.add(&spellings::ROW, spellings::run_scenario(&stage).await?));
+    print_line(&table.add(&poison::ROW, poison::run_scenario(&stage).await?));
+    print_line(&table.add(&late_replica::ROW, late_replica::run_scenario().await?));
 
     let sql = stage.postgres.database().await?;
     let version = sql.ask("SELECT split_part(version(), ' ', 2)").await;
-    say(&format!(
+    print_line(&format!(
         "\n{}. This run took {} s, with PostgreSQL {version} on {} cores.",
         table.close()?,
         begun.elapsed().as_secs(),
@@ -85,26 +90,32 @@ async fn story(directory: &Path) -> Result<(), Failure> {
 }
 
 #[allow(clippy::print_stdout, reason = "a program for people")]
-fn say(text: &str) {
+fn print_line(text: &str) {
     println!("{text}");
 }
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use table::{Row, outcome};
+
+    use super::*;
 
     /// Removes the parts of the output that vary between runs: the measurements in the last column, and the padding.
     fn settled(text: &str) -> String {
         let line = |line: &str| match line.split('|').map(str::trim).collect::<Vec<_>>()[..] {
-            [_, way, reference, found, _] => format!("{way}|{reference}|{}\n", outcome(found)),
+            [_, approach, reference, found, _] => {
+                format!("{approach}|{reference}|{}\n", outcome(found))
+            }
             _ => format!("{line}\n"),
         };
         text.lines().map(line).collect::<String>().replace('-', "")
     }
 
     fn agreeing<const N: usize>(table: &mut Table, row: &Row<N>) -> String {
-        table.add(row, row.ways.map(|(_, reference)| reference.to_owned()))
+        table.add(
+            row,
+            row.approaches.map(|(_, reference)| reference.to_owned()),
+        )
     }
 
     #[test]

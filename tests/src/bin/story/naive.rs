@@ -16,7 +16,7 @@ use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use tokio::net::TcpListener;
 
-use crate::stage::{ACCESS_KEY, SECRET, Site};
+use crate::stage::{ACCESS_KEY, Instance, SECRET};
 
 /// Serves a handler on a free port. As in Express, the handler keeps running after the client disconnects.
 pub async fn endpoint<F>(
@@ -30,9 +30,9 @@ where
     let service = service_fn(move |request: Request<Incoming>| async move {
         let (head, body) = request.into_parts();
         let body = body.collect().await?.to_bytes();
-        let mut answer = Response::new(Empty::<Bytes>::new());
-        *answer.status_mut() = tokio::spawn(handler(head.headers, body)).await?;
-        Ok::<_, Failure>(answer)
+        let mut response = Response::new(Empty::<Bytes>::new());
+        *response.status_mut() = tokio::spawn(handler(head.headers, body)).await?;
+        Ok::<_, Failure>(response)
     });
     tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
@@ -49,7 +49,7 @@ pub struct Queue {
 }
 
 impl Queue {
-    pub fn of(site: &Site) -> Self {
+    pub fn of(site: &Instance) -> Self {
         let config = Config::builder()
             .behavior_version_latest()
             .region(Region::new("us-east-1"))

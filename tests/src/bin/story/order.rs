@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use crate::naive::{Queue, body};
-use crate::stage::{Site, Stage};
+use crate::stage::{Environment, Instance};
 use crate::table::Row;
 
 pub const ROW: Row<4> = Row {
@@ -23,7 +23,7 @@ pub const ROW: Row<4> = Row {
         process; Shipped sets version 3 and takes 5 ms. Only the correct approaches durably acknowledge each event before they\n\
         process the next event with the same ordering key. The version guard accepts only an order's next version, and\n\
         receives Shipped first.",
-    ways: [
+    approaches: [
         ("naive: all events in parallel", "o1 Paid v2, o2 Paid v2"),
         (
             "naive: one event at a time",
@@ -61,8 +61,8 @@ struct Orders {
     sql: Sql,
     /// The times at which handlers started or finished.
     times: Mutex<Vec<Instant>>,
-    at_work: AtomicUsize,
-    most_at_work: AtomicUsize,
+    active: AtomicUsize,
+    max_active: AtomicUsize,
     /// The results of the version guard, without repetitions.
     verdicts: Mutex<Vec<String>>,
 }
@@ -70,7 +70,7 @@ struct Orders {
 type Handled = Result<(), hookgate_consumer::Failure>;
 
 impl Orders {
-    async fn new(stage: &Stage) -> Result<Arc<Self>, Failure> {
+    async fn new(stage: &Environment) -> Result<Arc<Self>, Failure> {
         let sql = stage.postgres.database().await?;
         let table = "CREATE TABLE orders (id text PRIMARY KEY, state text, version bigint);
             INSERT INTO orders VALUES ('o1', 'Created', 1), ('o2', 'Created', 1)";
@@ -78,16 +78,16 @@ impl Orders {
         Ok(Arc::new(Self {
             sql,
             times: Mutex::default(),
-            at_work: AtomicUsize::new(0),
-            most_at_work: AtomicUsize::new(0),
+            active: AtomicUsize::new(0),
+            max_active: AtomicUsize::new(0),
             verdicts: Mutex::default(),
         }))
     }
 
     async fn apply(self: Arc<Self>, change: Change) -> Handled {
         self.times.lock().await.push(Instant::now());
-        let at_work = self.at_work.fetch_add(1, Relaxed) + 1;
-        self.most_at_work.fetch_max(at_work, Relaxed);
+        let active = self.active.fetch_add(1, Relaxed) + 1;
+        self.max_active.fetch_max(active, Relaxed);
         sleep(Duration::from_millis(change.takes_ms)).await;
         let (update, client) = (
             "UPDATE orders SET state = $2, version = $3 WHERE id = $1",
@@ -96,7 +96,7 @@ impl Orders {
         client
             .execute(update, &[&change.order, &change.state, &change.version])
             .await?;
-        self.at_work.fetch_sub(1, Relaxed);
+        self.active.fetch_sub(1, Relaxed);
         self.times.lock().await.push(Instant::now());
         Ok(())
     }
@@ -105,8 +105,8 @@ impl Orders {
         let version = "SELECT version FROM orders WHERE id = $1";
         let has = self.sql.client.query_one(version, &[&change.order]).await?;
         let (has, state) = (has.try_get(0)?, &change.state);
-        let judged = guard::expect_next(has, change.version);
-        let verdict = match judged {
+        let checked = guard::expect_next(has, change.version);
+        let verdict = match checked {
             Ok(()) => format!("accepts {state}"),
             Err(_) => format!("rejects {state} at v{has}"),
         };
@@ -115,7 +115,7 @@ impl Orders {
             verdicts.push(verdict);
         }
         drop(verdicts);
-        judged?;
+        checked?;
         self.apply(change).await
     }
 
@@ -129,7 +129,7 @@ impl Orders {
     }
 }
 
-pub async fn tell(stage: &Stage) -> Result<[String; 4], Failure> {
+pub async fn run_scenario(stage: &Environment) -> Result<[String; 4], Failure> {
     Ok([
         naive(stage, "in-parallel", 4).await?,
         naive(stage, "one-after-another", 1).await?,
@@ -139,7 +139,7 @@ pub async fn tell(stage: &Stage) -> Result<[String; 4], Failure> {
 }
 
 /// Starts a gateway and enqueues the four events.
-async fn filled(stage: &Stage, name: &str) -> Result<Site, Failure> {
+async fn filled(stage: &Environment, name: &str) -> Result<Instance, Failure> {
     let site = stage.site(name).await?;
     for step in [PAID, SHIPPED] {
         for order in ["o1", "o2"] {
@@ -149,10 +149,10 @@ async fn filled(stage: &Stage, name: &str) -> Result<Site, Failure> {
     Ok(site)
 }
 
-/// Receives the four events as one batch and handles `at_once` of them concurrently.
-async fn naive(stage: &Stage, name: &str, at_once: usize) -> Result<String, Failure> {
+/// Receives the four events as one batch and handles `concurrency` of them concurrently.
+async fn naive(stage: &Environment, name: &str, concurrency: usize) -> Result<String, Failure> {
     let (site, orders) = (filled(stage, name).await?, Orders::new(stage).await?);
-    for messages in Queue::of(&site).batch().await?.chunks(at_once) {
+    for messages in Queue::of(&site).batch().await?.chunks(concurrency) {
         let mut handlers = JoinSet::new();
         for message in messages {
             handlers.spawn(Arc::clone(&orders).apply(serde_json::from_slice(body(message))?));
@@ -162,7 +162,7 @@ async fn naive(stage: &Stage, name: &str, at_once: usize) -> Result<String, Fail
     Ok(orders.result().await)
 }
 
-async fn per_key(stage: &Stage) -> Result<String, Failure> {
+async fn per_key(stage: &Environment) -> Result<String, Failure> {
     let (site, orders) = (filled(stage, "per-key").await?, Orders::new(stage).await?);
     let shared = Arc::clone(&orders);
     let handler = move |event| {
@@ -170,7 +170,7 @@ async fn per_key(stage: &Stage) -> Result<String, Failure> {
         async move { orders.apply(change(&event)?).await }
     };
     site.consume(handler, async { Ok(()) }).await?;
-    Ok(match orders.most_at_work.load(Relaxed) {
+    Ok(match orders.max_active.load(Relaxed) {
         2 => orders.result().await,
         other => format!("{other} concurrent handlers: {}", orders.result().await),
     })
@@ -178,7 +178,7 @@ async fn per_key(stage: &Stage) -> Result<String, Failure> {
 
 /// Delivers Shipped before Paid. The two events have different ordering keys, because otherwise Paid would wait for
 /// Shipped.
-async fn guarded(stage: &Stage) -> Result<String, Failure> {
+async fn guarded(stage: &Environment) -> Result<String, Failure> {
     let (site, orders) = (stage.site("guard").await?, Orders::new(stage).await?);
     let shared = Arc::clone(&orders);
     let handler = move |event| {

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use crate::naive::{Queue, body};
-use crate::stage::{ACCESS_KEY, Site, Stage, beside};
+use crate::stage::{ACCESS_KEY, Environment, Instance, with_consumer};
 use crate::table::Row;
 
 pub const ROW: Row<4> = Row {
@@ -17,7 +17,7 @@ pub const ROW: Row<4> = Row {
     setting: "Five customers each send one event per round, for four rounds. The handler rejects the event ann-2 until the handler is\n\
         fixed. The lag is the number of unacknowledged events after each round. Each customer is an ordering key, and parking a\n\
         key sets its events aside until they are replayed.",
-    ways: [
+    approaches: [
         (
             "naive: one partition, retry forever",
             "the lag grows (without limit)",
@@ -32,7 +32,7 @@ const CUSTOMERS: [&str; 5] = ["ann", "ben", "cat", "dan", "eve"];
 const ROUNDS: [usize; 4] = [1, 2, 3, 4];
 const POISON: &str = "ann-2";
 
-fn objection(body: &[u8]) -> Option<&'static str> {
+fn body_check(body: &[u8]) -> Option<&'static str> {
     let event: Value = serde_json::from_slice(body).ok()?;
     (event["id"] == POISON).then_some("the total is not a number")
 }
@@ -40,7 +40,7 @@ fn objection(body: &[u8]) -> Option<&'static str> {
 /// Sends the rounds of events, with one ordering key per customer or with `one_key` for all. Returns the consumer lag
 /// after each round, measured once `settled` completes.
 async fn rounds(
-    site: &Site,
+    site: &Instance,
     one_key: Option<&str>,
     settled: impl AsyncFn() -> Result<(), Failure>,
 ) -> Result<Vec<usize>, Failure> {
@@ -56,11 +56,11 @@ async fn rounds(
     Ok(lags)
 }
 
-pub async fn tell(stage: &Stage) -> Result<[String; 4], Failure> {
+pub async fn run_scenario(stage: &Environment) -> Result<[String; 4], Failure> {
     let naive = naive(stage).await?;
 
     let (site, shop) = (stage.site("parking").await?, Destination::default());
-    shop.object(objection);
+    shop.reject_if(body_check);
     let config = format!(
         "queue = {{ url = '{}', access_key = '{ACCESS_KEY}', secret = 'file:../secret' }}\n\
          admin.listen = '127.0.0.1:0'\n\
@@ -71,7 +71,7 @@ pub async fn tell(stage: &Stage) -> Result<[String; 4], Failure> {
     );
     std::fs::write(site.directory.join("worker.toml"), config)?;
     let _worker = Worker::start(&site.directory, &[]).await?;
-    let lags = rounds(&site, None, async || site.emptied().await).await?;
+    let lags = rounds(&site, None, async || site.until_drained().await).await?;
     let have_all = |customer: &&str| effects(&shop, customer) == ROUNDS;
     let others = match CUSTOMERS[1..].iter().all(have_all) {
         true => format!("other keys continue (lag {})", listed(&lags)),
@@ -82,15 +82,15 @@ pub async fn tell(stage: &Stage) -> Result<[String; 4], Failure> {
     };
 
     let parked: Value =
-        serde_json::from_slice(&operate(&site, &["parked", "list", "--json"]).await?)?;
+        serde_json::from_slice(&run_command(&site, &["parked", "list", "--json"]).await?)?;
     let (parked, done) = (&parked["keys"][0], effects(&shop, "ann"));
     let waiting = match parked["first"] == POISON && done == [1] {
         true => format!("are held ({} events, from {POISON})", parked["events"]),
         false => format!("delivered: {done:?}; parked: {parked}"),
     };
 
-    shop.heal();
-    operate(&site, &["replay", "--key", "acme.shop.ann"]).await?;
+    shop.recover();
+    run_command(&site, &["replay", "--key", "acme.shop.ann"]).await?;
     let replayed = match effects(&shop, "ann") {
         all if all == ROUNDS => format!("delivered in order (ann-{})", listed(&all)),
         all => format!("delivered in the order {all:?}"),
@@ -99,14 +99,14 @@ pub async fn tell(stage: &Stage) -> Result<[String; 4], Failure> {
 }
 
 /// Consumes a single message group in order, like a log partition, and retries a failing event forever.
-async fn naive(stage: &Stage) -> Result<String, Failure> {
-    let (site, refusals) = (stage.site("partition").await?, AtomicUsize::new(0));
+async fn naive(stage: &Environment) -> Result<String, Failure> {
+    let (site, rejections) = (stage.site("partition").await?, AtomicUsize::new(0));
     let queue = Queue::of(&site);
     let consumer = async {
         loop {
             for message in queue.batch().await? {
-                while objection(body(&message)).is_some() {
-                    refusals.fetch_add(1, Relaxed);
+                while body_check(body(&message)).is_some() {
+                    rejections.fetch_add(1, Relaxed);
                     sleep(Duration::from_millis(10)).await;
                 }
                 queue.acknowledge(message).await?;
@@ -114,13 +114,13 @@ async fn naive(stage: &Stage) -> Result<String, Failure> {
         }
     };
     let settled = async || {
-        let enough = refusals.load(Relaxed) + 20;
+        let enough = rejections.load(Relaxed) + 20;
         until("an empty queue, or 20 more rejections", async || {
-            Ok(site.lag().await? == 0 || refusals.load(Relaxed) >= enough)
+            Ok(site.lag().await? == 0 || rejections.load(Relaxed) >= enough)
         })
         .await
     };
-    let lags = beside(consumer, rounds(&site, Some("partition"), settled)).await?;
+    let lags = with_consumer(consumer, rounds(&site, Some("partition"), settled)).await?;
     Ok(match lags.is_sorted_by(|before, after| before < after) {
         true => format!("the lag grows ({})", listed(&lags)),
         false => format!("the lag is {lags:?}"),
@@ -140,11 +140,15 @@ fn listed(numbers: &[usize]) -> String {
 }
 
 /// Runs a `hookgate-worker` command and returns its output.
-async fn operate(site: &Site, arguments: &[&str]) -> Result<Vec<u8>, Failure> {
+async fn run_command(site: &Instance, arguments: &[&str]) -> Result<Vec<u8>, Failure> {
     let output = worker::run(&site.directory, arguments).await?;
     if !output.status.success() {
-        let said = String::from_utf8_lossy(&output.stderr);
-        return Err(format!("`hookgate-worker {}` failed: {said}", arguments.join(" ")).into());
+        let printed = String::from_utf8_lossy(&output.stderr);
+        return Err(format!(
+            "`hookgate-worker {}` failed: {printed}",
+            arguments.join(" ")
+        )
+        .into());
     }
     Ok(output.stdout)
 }

@@ -14,14 +14,14 @@ use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
 use crate::naive;
-use crate::stage::{Stage, signed};
+use crate::stage::{Environment, signed};
 use crate::table::{Row, counted};
 
 pub const ROW: Row<2> = Row {
     title: "A slow handler",
     setting: "The handler takes 150 ms to send an email, call an ERP system and update the order. The provider times out after 100 ms\n\
         and retries 3 times. These times represent a 15 s handler and a 10 s timeout, scaled down by a factor of 100.",
-    ways: [
+    approaches: [
         (
             "naive: process, then respond",
             "4 emails, 4 calls, 4 updates; 4 attempts",
@@ -34,20 +34,20 @@ pub const ROW: Row<2> = Row {
 };
 
 const STEP: Duration = Duration::from_millis(50);
-const PROVIDER_WAITS: Duration = Duration::from_millis(100);
+const PROVIDER_TIMEOUT: Duration = Duration::from_millis(100);
 const ATTEMPTS: usize = 4;
 
 /// The number of running handlers. `EFFECTS` counts the emails, calls and updates that they have made.
-static AT_WORK: AtomicUsize = AtomicUsize::new(0);
+static ACTIVE: AtomicUsize = AtomicUsize::new(0);
 static EFFECTS: [AtomicUsize; 3] = [const { AtomicUsize::new(0) }; 3];
 
 async fn handle() {
-    AT_WORK.fetch_add(1, Relaxed);
+    ACTIVE.fetch_add(1, Relaxed);
     for effect in &EFFECTS {
         sleep(STEP).await;
         effect.fetch_add(1, Relaxed);
     }
-    AT_WORK.fetch_sub(1, Relaxed);
+    ACTIVE.fetch_sub(1, Relaxed);
 }
 
 async fn naive() -> Result<String, Failure> {
@@ -59,7 +59,7 @@ async fn naive() -> Result<String, Failure> {
     Ok(format!("{}; {attempts}", effects().await?))
 }
 
-pub async fn tell(stage: &Stage) -> Result<[String; 2], Failure> {
+pub async fn run_scenario(stage: &Environment) -> Result<[String; 2], Failure> {
     let naive = naive().await?;
 
     let site = stage.site("slow-handler").await?;
@@ -71,7 +71,7 @@ pub async fn tell(stage: &Stage) -> Result<[String; 2], Failure> {
         // Send a warm-up event first. The consumer starts on this thread, and the provider would otherwise measure that
         // startup as gateway latency.
         site.send(&json!({"id": "before-the-story"})).await?;
-        site.emptied().await?;
+        site.until_drained().await?;
         effects().await?;
         deliver(site.gateway.ingress).await
     };
@@ -95,10 +95,10 @@ async fn deliver(to: SocketAddr) -> Result<String, Failure> {
         let mut stream = TcpStream::connect(to).await?;
         stream.write_all(&request).await?;
         let (sent, mut response) = (Instant::now(), Vec::new());
-        let read = timeout(PROVIDER_WAITS, stream.read_to_end(&mut response)).await;
+        let read = timeout(PROVIDER_TIMEOUT, stream.read_to_end(&mut response)).await;
         if read.ok().transpose()?.is_none() {
             timed_out.push(stream);
-        } else if (200..300).contains(&raw::Answer::parse(&response)?.status) {
+        } else if (200..300).contains(&raw::RawResponse::parse(&response)?.status) {
             let took = sent.elapsed().as_millis();
             result = format!("{} ({took} ms)", counted(attempt, "attempt"));
             break;
@@ -113,7 +113,7 @@ async fn deliver(to: SocketAddr) -> Result<String, Failure> {
 /// Waits for the handlers to finish, and counts their side effects since the previous call.
 async fn effects() -> Result<String, Failure> {
     until("the handlers to finish", async || {
-        Ok(AT_WORK.load(Relaxed) == 0)
+        Ok(ACTIVE.load(Relaxed) == 0)
     })
     .await?;
     let effects = EFFECTS.iter().zip(["email", "call", "update"]);
@@ -130,7 +130,7 @@ mod tests {
         tokio::spawn(async {
             loop {
                 #[allow(clippy::disallowed_methods, reason = "simulates a stalled thread")]
-                std::thread::sleep(PROVIDER_WAITS);
+                std::thread::sleep(PROVIDER_TIMEOUT);
                 tokio::task::yield_now().await;
             }
         });

@@ -10,14 +10,14 @@ use http::{HeaderMap, StatusCode};
 use serde_json::Value;
 
 use crate::naive;
-use crate::stage::{SIGNATURE, Stage, TIMESTAMP, signature, signed};
+use crate::stage::{Environment, SIGNATURE, TIMESTAMP, signature, signed};
 use crate::table::Row;
 
 pub const ROW: Row<4> = Row {
     title: "Four serializations of the same JSON",
     setting: "The provider sends the same JSON value four times: compact, with spaces, with `100.50` instead of `100.5`, and with\n\
         `\\u00e9` instead of `é`. Each signature covers the exact bytes that are sent. The results are HTTP status codes.",
-    ways: [
+    approaches: [
         (
             "naive: verify re-serialized JSON",
             "2xx, 401, 401, 401 (200)",
@@ -35,28 +35,28 @@ const SPELLINGS: [&str; 4] = [
     r#"{"amount":100.5,"id":"paid-1","key":"caf\u00e9"}"#,
 ];
 
-pub async fn tell(stage: &Stage) -> Result<[String; 4], Failure> {
+pub async fn run_scenario(stage: &Environment) -> Result<[String; 4], Failure> {
     let endpoint = naive::endpoint(async |headers, body| verify_parsed(&headers, &body)).await?;
     let site = stage.site("spellings").await?;
     let (gateway, spellings) = (
         site.gateway.ingress,
         SPELLINGS.map(|body| signed(body, now())),
     );
-    let naive = answers(endpoint, &spellings).await?;
-    let right = answers(gateway, &spellings).await?;
-    let old = answers(gateway, &[signed(SPELLINGS[0], now() - 600)]).await?;
+    let naive = statuses(endpoint, &spellings).await?;
+    let correct = statuses(gateway, &spellings).await?;
+    let old = statuses(gateway, &[signed(SPELLINGS[0], now() - 600)]).await?;
 
     let mut cut = spellings[0].clone();
     for (_, value) in cut.headers.iter_mut().filter(|(name, _)| name == SIGNATURE) {
         value.truncate(32);
     }
-    let cut = match &*answers(gateway, &[cut]).await? {
+    let cut = match &*statuses(gateway, &[cut]).await? {
         "401" => "rejected without a crash (401)".to_owned(),
         other => other.to_owned(),
     };
     site.send(&serde_json::json!({"id": "after-the-cut"}))
         .await?;
-    Ok([naive, right, old, cut])
+    Ok([naive, correct, old, cut])
 }
 
 /// Verifies the signature against re-serialized JSON, like a handler whose framework has already parsed the body.
@@ -72,20 +72,20 @@ fn verify_parsed(headers: &HeaderMap, body: &Bytes) -> StatusCode {
 
 /// Sends the deliveries and returns their statuses. A provider treats all 2xx codes alike, so the exact codes go in
 /// parentheses, where they are not compared.
-async fn answers(to: SocketAddr, deliveries: &[Signed]) -> Result<String, Failure> {
-    let (mut provider, mut all, mut promises) = (Connection::to(to), Vec::new(), Vec::new());
+async fn statuses(to: SocketAddr, deliveries: &[Signed]) -> Result<String, Failure> {
+    let (mut provider, mut all, mut successes) = (Connection::to(to), Vec::new(), Vec::new());
     for delivery in deliveries {
-        let answer = provider.deliver(delivery).await?;
-        if answer.is_promise() {
+        let response = provider.deliver(delivery).await?;
+        if response.is_success() {
             all.push("2xx".to_owned());
-            promises.push(answer.status.to_string());
+            successes.push(response.status.to_string());
         } else {
-            all.push(answer.status.to_string());
+            all.push(response.status.to_string());
         }
     }
-    promises.dedup();
-    Ok(match promises.is_empty() {
+    successes.dedup();
+    Ok(match successes.is_empty() {
         true => all.join(", "),
-        false => format!("{} ({})", all.join(", "), promises.join(", ")),
+        false => format!("{} ({})", all.join(", "), successes.join(", ")),
     })
 }

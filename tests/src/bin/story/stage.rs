@@ -44,20 +44,20 @@ options.id = "json:/id"
 options.ordering_key = "json:/key"
 "#;
 
-pub struct Stage {
+pub struct Environment {
     directory: PathBuf,
     pub postgres: Postgres,
 }
 
 /// A gateway with its own directory.
-pub struct Site {
+pub struct Instance {
     pub gateway: Gateway,
     pub directory: PathBuf,
     /// The URL of the gateway's SQS-compatible queue endpoint.
     pub endpoint: String,
 }
 
-impl Stage {
+impl Environment {
     pub fn new(directory: &Path) -> Result<Self, Failure> {
         fs::write(directory.join("secret"), SECRET)?;
         Ok(Self {
@@ -66,13 +66,13 @@ impl Stage {
         })
     }
 
-    pub async fn site(&self, name: &str) -> Result<Site, Failure> {
+    pub async fn site(&self, name: &str) -> Result<Instance, Failure> {
         let directory = self.directory.join(name);
         fs::create_dir(&directory)?;
         fs::write(directory.join("hookgate.toml"), GATEWAY)?;
         let gateway = Gateway::start(&directory, &[]).await?;
         let queue = gateway.queue.ok_or("the gateway has no queue listener")?;
-        Ok(Site {
+        Ok(Instance {
             gateway,
             directory,
             endpoint: format!("http://{queue}"),
@@ -92,7 +92,7 @@ pub fn signature(at: &str, body: &[u8]) -> String {
     sign::hmac_sha256_hex(SECRET, &[at.as_bytes(), b".", body])
 }
 
-impl Site {
+impl Instance {
     pub fn queue_url(&self) -> String {
         format!("{}/000000000000/events.fifo", self.endpoint)
     }
@@ -112,7 +112,7 @@ impl Site {
         Ok(self.gateway.events().await?.len())
     }
 
-    pub async fn emptied(&self) -> Result<(), Failure> {
+    pub async fn until_drained(&self) -> Result<(), Failure> {
         until("an empty queue", async || Ok(self.lag().await? == 0)).await
     }
 
@@ -138,21 +138,21 @@ impl Site {
     {
         let done = async {
             let result = provider.await?;
-            self.emptied().await.map(|()| result)
+            self.until_drained().await.map(|()| result)
         };
         let consumer = self.consumer().run_until(handler, std::future::pending());
-        beside(async { Ok(consumer.await?) }, done).await
+        with_consumer(async { Ok(consumer.await?) }, done).await
     }
 }
 
 /// Runs `consumer` concurrently with `work` until `work` finishes.
-pub fn beside<T>(
+pub fn with_consumer<T>(
     consumer: impl Future<Output = Result<(), Failure>>,
     work: impl Future<Output = Result<T, Failure>>,
 ) -> impl Future<Output = Result<T, Failure>> {
     Box::pin(async {
         tokio::select! {
-            ended = consumer => Err(ended.err().unwrap_or("the consumer stopped unexpectedly".into())),
+            exit = consumer => Err(exit.err().unwrap_or("the consumer stopped unexpectedly".into())),
             result = work => result,
         }
     })

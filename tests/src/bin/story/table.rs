@@ -11,7 +11,7 @@ pub struct Row<const N: usize> {
     pub title: &'static str,
     pub setting: &'static str,
     /// The name of each implementation, with its reference result.
-    pub ways: [(&'static str, &'static str); N],
+    pub approaches: [(&'static str, &'static str); N],
 }
 
 #[derive(Default)]
@@ -36,12 +36,12 @@ impl Table {
     /// terminal.
     pub fn add<const N: usize>(&mut self, row: &Row<N>, results: [String; N]) -> String {
         let mut lines = vec![["approach", "reference", "this run"].map(str::to_owned)];
-        for ((way, reference), mut result) in row.ways.into_iter().zip(results) {
+        for ((approach, reference), mut result) in row.approaches.into_iter().zip(results) {
             if outcome(&result) != outcome(reference) {
                 self.differing += 1;
                 result.insert_str(0, "**DIFFERS:** ");
             }
-            lines.push([way.to_owned(), reference.to_owned(), result]);
+            lines.push([approach.to_owned(), reference.to_owned(), result]);
         }
         self.rows += 1;
         self.outcomes += N;
@@ -78,7 +78,7 @@ mod tests {
         let row = Row {
             title: "Title",
             setting: "Setting.",
-            ways: [("correct", "once (59 ms)")],
+            approaches: [("correct", "once (59 ms)")],
         };
         let mut table = Table::default();
         assert_eq!(

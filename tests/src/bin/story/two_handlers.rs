@@ -10,7 +10,7 @@ use serde_json::json;
 use tokio::sync::Barrier;
 use tokio::time::sleep;
 
-use crate::stage::{Site, Stage, beside};
+use crate::stage::{Environment, Instance, with_consumer};
 use crate::table::{Row, counted};
 
 pub const ROW: Row<3> = Row {
@@ -18,7 +18,7 @@ pub const ROW: Row<3> = Row {
     setting: "Each handler checks whether the event was already processed and, if not, adds 100 to a balance 30 ms later. The correct\n\
         approach runs two consumers with `Consumer::run_in`, and each receives the event from a separate gateway. The results\n\
         count the rows in the table of processed events. Error 23505 is PostgreSQL's unique violation.",
-    ways: [
+    approaches: [
         (
             "naive: SELECT first, no unique key",
             "applied, applied; balance 200; 2 rows",
@@ -41,15 +41,15 @@ const CREDIT: &str = "UPDATE wallet SET balance = balance + 100";
 /// The number of calls to the handler in the correct implementation.
 static CALLS: AtomicUsize = AtomicUsize::new(0);
 
-pub async fn tell(stage: &Stage) -> Result<[String; 3], Failure> {
+pub async fn run_scenario(stage: &Environment) -> Result<[String; 3], Failure> {
     Ok([
         naive(stage, "").await?,
         naive(stage, "PRIMARY KEY").await?,
-        right(stage).await?,
+        correct(stage).await?,
     ])
 }
 
-async fn naive(stage: &Stage, key: &str) -> Result<String, Failure> {
+async fn naive(stage: &Environment, key: &str) -> Result<String, Failure> {
     let sql = stage.postgres.database().await?;
     sql.ask(&format!("{WALLET}; CREATE TABLE processed (id text {key})"))
         .await;
@@ -79,19 +79,19 @@ async fn naive(stage: &Stage, key: &str) -> Result<String, Failure> {
     result(&sql, &ends.join(", "), "processed").await
 }
 
-async fn right(stage: &Stage) -> Result<String, Failure> {
+async fn correct(stage: &Environment) -> Result<String, Failure> {
     let sql = stage.postgres.database().await?;
     sql.ask(WALLET).await;
     let database = DatabaseSettings::from_url(&sql.url)?;
     database.migrate().await?;
-    let consume = async |site: &Site| {
+    let consume = async |site: &Instance| {
         site.send(&json!({"id": "paid-1", "key": "ann"})).await?;
         let consumer = site.consumer().run_in_until(
             database.clone(),
             |_, transaction| Box::pin(credit(transaction)),
             std::future::pending(),
         );
-        beside(async { Ok(consumer.await?) }, site.emptied()).await
+        with_consumer(async { Ok(consumer.await?) }, site.until_drained()).await
     };
     let (one, other) = (
         stage.site("handler-1").await?,

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Output;
 
 use hookgate_tests::gateway::Gateway;
-use hookgate_tests::provider::{Answer, Connection};
+use hookgate_tests::provider::{Connection, Response};
 use hookgate_tests::worker::{self, Destination, Worker};
 use http::HeaderMap;
 use serde_json::{Value, json};
@@ -13,7 +13,7 @@ use tempfile::TempDir;
 
 use super::copy;
 use super::remote_store::RemoteStore;
-use crate::world;
+use crate::setup;
 
 pub const QUEUE_SECRET: &str = "the-secret-of-the-queue-access-key";
 pub const ORDERS_SECRET: &str = "the secret of the source acme/orders";
@@ -97,7 +97,7 @@ pub struct Deployment {
 impl Deployment {
     /// Starts the gateway, on a copy of the release's data if that has been recorded. The parking store is empty.
     pub async fn start(release: &str, store: ParkingStore) -> Self {
-        let (directory, fixtures) = (world::directory(), store.fixtures(release));
+        let (directory, fixtures) = (setup::directory(), store.fixtures(release));
         let remote = RemoteStore::create(store).await;
         let configure = |file: PathBuf, values: &[(&str, &str)]| {
             let mut text = fs::read_to_string(&file).expect("a configuration");
@@ -112,7 +112,7 @@ impl Deployment {
         }
         configure(
             release_directory(release).join("hookgate.toml"),
-            &[("@PLUGIN_CACHE@", world::PLUGIN_CACHE)],
+            &[("@PLUGIN_CACHE@", setup::PLUGIN_CACHE)],
         );
         let gateway = Gateway::serve(directory.path(), &SECRETS).await;
         let (ledger, mailer) = (Destination::default(), Destination::default());
@@ -149,9 +149,9 @@ impl Deployment {
     }
 
     /// Sends the event `CUSTOMER-NUMBER`, whose ordering key is the customer.
-    pub async fn send(&self, id: &str) -> Answer {
+    pub async fn send(&self, id: &str) -> Response {
         let (customer, _) = id.split_once('-').expect("a customer");
-        let order = world::order("acme/orders", ORDERS_SECRET, id, customer, "12 € für Zoë");
+        let order = setup::order("acme/orders", ORDERS_SECRET, id, customer, "12 € für Zoë");
         self.gateway.send(&order).await
     }
 

@@ -24,10 +24,10 @@ use tokio::io::{AsyncBufReadExt as _, BufReader};
 use super::deployment::{
     ORDERS_SECRET, ParkingStore, QUEUE_SECRET, SECRETS, read_json, release_directory,
 };
-use super::{RELEASE, assert_whole, copy, holds, read, release, run, said};
+use super::{RELEASE, assert_intact, copy, has_fields, output_text, read, release, run};
 use crate::consume::client::{Consumer, code, ids, system};
+use crate::setup;
 use crate::tmpfs::Tmpfs;
-use crate::world;
 
 const DATABASE: &str = "hookgate.redb";
 const MESSAGES: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("messages");
@@ -118,7 +118,7 @@ fn first_release() -> (TempDir, PathBuf) {
     let (directory, release) = release();
     let file = release.join("hookgate.toml");
     let config = fs::read_to_string(&file).expect("a configuration");
-    let cache = world::PLUGIN_CACHE;
+    let cache = setup::PLUGIN_CACHE;
     fs::write(file, format!("{config}\n[plugins]\ncache = \"{cache}\"\n")).expect("a file");
     (directory, release)
 }
@@ -153,7 +153,7 @@ async fn kill_at_every_step(directory: &Path, original: &Path, check: impl Async
             let mut environment = vec![("FAILPOINTS", action.as_str())];
             environment.extend(SECRETS);
             match Gateway::start(directory, &environment).await {
-                Err(StartError::Ended { status, .. }) if status.signal() == Some(9) => kills += 1,
+                Err(StartError::Exited { status, .. }) if status.signal() == Some(9) => kills += 1,
                 Err(error) => panic!("{action}: {error}"),
                 Ok(gateway) => {
                     gateway.kill().await.expect("it is killed");
@@ -177,7 +177,7 @@ async fn a_kill_at_any_step_keeps_the_messages_and_claims_of_the_first_release()
         &release,
         &fixtures.join("data"),
         async |gateway: &Gateway| {
-            assert_whole(gateway, &fixtures, 0).await;
+            assert_intact(gateway, &fixtures, 0).await;
         },
     )
     .await;
@@ -191,21 +191,25 @@ async fn assert_consumed_state(gateway: &Gateway, hidden_until: u64) {
             .join("state.json"),
     );
     let mut provider = Connection::to(gateway.ingress);
-    for (id, first_answer) in state["answers"].as_object().expect("answers") {
+    for (id, first_response) in state["answers"].as_object().expect("answers") {
         let (customer, _) = id.split_once('-').expect("a customer");
-        let order = world::order("acme/orders", ORDERS_SECRET, id, customer, "12 € für Zoë");
-        let answer = provider.send(&order).await;
-        assert_eq!((answer.status, answer.duplicate), (200, true), "{id}");
-        assert_eq!(answer.body, first_answer.as_str().expect("text"), "{id}");
+        let order = setup::order("acme/orders", ORDERS_SECRET, id, customer, "12 € für Zoë");
+        let response = provider.send(&order).await;
+        assert_eq!((response.status, response.duplicate), (200, true), "{id}");
+        assert_eq!(
+            response.body,
+            first_response.as_str().expect("text"),
+            "{id}"
+        );
     }
     let (events, before) = (gateway.queued().await, &state["queued"]);
     let in_flight = json!({"receives": 2, "visible_at": hidden_until});
     assert_eq!(events.len(), 2);
     assert!(
-        holds(&events[0], &before[0]) && holds(&events[0], &in_flight),
+        has_fields(&events[0], &before[0]) && has_fields(&events[0], &in_flight),
         "{events:?}"
     );
-    assert!(holds(&events[1], &before[2]), "{events:?}");
+    assert!(has_fields(&events[1], &before[2]), "{events:?}");
 
     let queue = Consumer::new(gateway.queue.expect("a listener"), "worker", QUEUE_SECRET);
     assert_eq!(queue.depth().await, (1, 1));
@@ -220,10 +224,10 @@ async fn assert_consumed_state(gateway: &Gateway, hidden_until: u64) {
 
 #[tokio::test]
 async fn a_kill_at_any_step_keeps_dead_letters_and_messages_in_flight() {
-    let directory = world::directory();
+    let directory = setup::directory();
     let config = release_directory(SECOND_RELEASE).join("hookgate.toml");
     let config = fs::read_to_string(config).unwrap();
-    let config = config.replace("@PLUGIN_CACHE@", world::PLUGIN_CACHE);
+    let config = config.replace("@PLUGIN_CACHE@", setup::PLUGIN_CACHE);
     fs::write(directory.path().join("hookgate.toml"), config).unwrap();
     let original = directory.path().join("original");
     let hidden_until = consumed_directory(&original).unwrap();
@@ -234,7 +238,7 @@ async fn a_kill_at_any_step_keeps_dead_letters_and_messages_in_flight() {
 }
 
 #[tokio::test]
-async fn a_migration_without_space_keeps_the_old_file_and_succeeds_once_there_is_room() {
+async fn a_migration_without_space_keeps_the_old_file_and_succeeds_once_there_is_space() {
     const COUNT: u64 = 10_000;
     const DISK_KIB: usize = 32 << 10;
     /// Enough bytes to open the old database, but not to copy its messages.
@@ -250,7 +254,7 @@ async fn a_migration_without_space_keeps_the_old_file_and_succeeds_once_there_is
     let file = fs::File::options().write(true).open(&other).unwrap();
     file.set_len(file.metadata().unwrap().len() - FREE).unwrap();
 
-    let Err(StartError::Ended { status, stderr }) = Gateway::start(&release, &[]).await else {
+    let Err(StartError::Exited { status, stderr }) = Gateway::start(&release, &[]).await else {
         panic!("the gateway did not exit");
     };
     let expected = "error: there is not enough space to migrate data/hookgate.redb to format 2\n\
@@ -269,7 +273,7 @@ async fn a_migration_without_space_keeps_the_old_file_and_succeeds_once_there_is
     file.set_len(0).unwrap();
     let (gateway, fixtures) = (migrated(&release).await, release.join("drained"));
     let added = usize::try_from(COUNT).unwrap() - read(&fixtures.join("events.json")).len();
-    assert_whole(&gateway, &fixtures, added).await;
+    assert_intact(&gateway, &fixtures, added).await;
     gateway.kill().await.unwrap();
 }
 
@@ -287,7 +291,7 @@ async fn a_damaged_old_file_is_rejected_and_kept() {
         }
     }
     fs::write(data.join(DATABASE), &damaged).unwrap();
-    let Err(StartError::Ended { stderr, .. }) = Gateway::start(&release, &[]).await else {
+    let Err(StartError::Exited { stderr, .. }) = Gateway::start(&release, &[]).await else {
         panic!("the gateway did not exit");
     };
     assert_contains(&stderr, "data/hookgate.redb is damaged");
@@ -304,7 +308,7 @@ async fn a_backup_of_format_1_is_migrated_only_after_it_is_restored() {
     copy(&fixtures.join("data"), &data);
     let before = fs::read(data.join(DATABASE)).unwrap();
     let output = run(&release, &["backup", "copy"]).await;
-    assert!(output.status.success(), "{}", said(&output));
+    assert!(output.status.success(), "{}", output_text(&output));
     assert!(
         fs::read(data.join(DATABASE)).unwrap().eq(&before),
         "the file has changed"
@@ -314,7 +318,7 @@ async fn a_backup_of_format_1_is_migrated_only_after_it_is_restored() {
     fs::remove_dir_all(&data).unwrap();
     fs::rename(release.join("copy/data"), &data).unwrap();
     assert_format(&data, 1);
-    assert_whole(&migrated(&release).await, &fixtures, 0).await;
+    assert_intact(&migrated(&release).await, &fixtures, 0).await;
 }
 
 /// Starts a gateway whose tasks are delayed by the fail point action `delay`, and kills it once it has logged `text`.

@@ -27,17 +27,17 @@ async fn record(release: &str, store: ParkingStore) {
         deployment.run("migrate", 0).await;
         deployment.remote.database().ask(APPLICATION).await;
     }
-    let mut answers = Map::new();
+    let mut responses = Map::new();
     let mut send = async |ids: &[&str]| {
         for &id in ids {
-            let answer = deployment.send(id).await;
-            assert_eq!(answer.status, 202);
-            answers.insert(id.into(), String::from_utf8_lossy(&answer.body).into());
+            let response = deployment.send(id).await;
+            assert_eq!(response.status, 202);
+            responses.insert(id.into(), String::from_utf8_lossy(&response.body).into());
         }
     };
     let is_empty = || async { deployment.queued().await.is_empty() };
-    deployment.mailer.refuse(&event("dropped-1"), 422);
-    deployment.mailer.refuse(&event("parked-1"), 422);
+    deployment.mailer.reject(&event("dropped-1"), 422);
+    deployment.mailer.reject(&event("parked-1"), 422);
 
     let worker = deployment.worker().await;
     send(&["delivered-1", "dropped-1", "delivered-2"]).await;
@@ -58,7 +58,7 @@ async fn record(release: &str, store: ParkingStore) {
 
     send(&["queued-1", "parked-3", "queued-2"]).await;
     let recorded = json!({
-        "answers": answers,
+        "answers": responses,
         "queued": deployment.queued().await,
         "parked": deployment.json("parked show").await,
         "audit": deployment.json("parked audit").await,

@@ -9,7 +9,7 @@ use tokio::process::Command;
 
 use super::deployment::{ParkingStore, read_json, write_json};
 use super::items;
-use crate::remote::site::stand_in;
+use crate::remote::site::emulator;
 use crate::worker::create_table;
 
 /// A test's own table or database, if its store needs one.
@@ -30,7 +30,7 @@ impl RemoteStore {
             ParkingStore::File => Self::None,
             ParkingStore::DynamoDb => {
                 let account = Aws::account();
-                let client = create_table(&stand_in().endpoint(), &account).await;
+                let client = create_table(&emulator().endpoint(), &account).await;
                 Self::DynamoDb { client, account }
             }
             ParkingStore::Postgres => {
@@ -44,7 +44,7 @@ impl RemoteStore {
     pub fn configure(&self, text: &str) -> String {
         match self {
             Self::None => text.to_owned(),
-            Self::DynamoDb { .. } => text.replace("@DYNAMODB@", &stand_in().endpoint()),
+            Self::DynamoDb { .. } => text.replace("@DYNAMODB@", &emulator().endpoint()),
             Self::Postgres(database) => text.replace("@POSTGRES@", &database.url),
         }
     }

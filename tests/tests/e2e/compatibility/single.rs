@@ -19,7 +19,7 @@ use super::deployment::{ParkingStore, SECRETS, describe_request, read_json, rele
 use super::remote_store::RemoteStore;
 use super::upgrade::assert_keeps;
 use super::{copy, files, openapi};
-use crate::world;
+use crate::setup;
 
 /// The directories of `tests/compatibility` that have fixtures of the single program.
 const RELEASES: [&str; 1] = ["75e5b73"];
@@ -193,10 +193,10 @@ async fn takes_over(release: &str, store: ParkingStore, archive: &str) {
         response,
     } in &state.events
     {
-        let answer = site.send(source, id).await;
-        assert_eq!((answer.status, answer.duplicate), (200, true), "{id}");
+        let reply = site.send(source, id).await;
+        assert_eq!((reply.status, reply.duplicate), (200, true), "{id}");
         assert_eq!(
-            &serde_json::from_slice::<Value>(&answer.body).unwrap(),
+            &serde_json::from_slice::<Value>(&reply.body).unwrap(),
             response
         );
     }
@@ -214,7 +214,7 @@ async fn embedded_stores_are_taken_over_after_a_kill() {
 }
 
 #[tokio::test]
-async fn a_backup_is_restored_whole() {
+async fn a_backup_is_restored_intact() {
     for release in RELEASES {
         takes_over(release, ParkingStore::File, BACKUP).await;
     }
@@ -248,7 +248,7 @@ async fn the_management_api_has_no_breaking_change() {
 #[tokio::test]
 async fn configurations_with_every_key_are_accepted() {
     for release in RELEASES {
-        let directory = world::directory();
+        let directory = setup::directory();
         let path = directory.path();
         copy(&release_directory(release).join("configurations"), path);
         let configurations = files(path);

@@ -7,11 +7,11 @@ use hookgate_tests::gateway::{Gateway, built};
 use hookgate_tests::worker::Worker;
 use tokio::process::Command;
 
-use crate::world;
+use crate::setup;
 
 /// Runs a command line such as `hookgate plugin --help` in an empty directory.
 async fn output(line: &str) -> String {
-    let (directory, mut words) = (world::directory(), line.split(' '));
+    let (directory, mut words) = (setup::directory(), line.split(' '));
     let mut command = Command::new(built(words.next().expect("a program")));
     command.args(words).current_dir(directory.path());
     cli::expect(&mut command, 0).await.stdout
@@ -51,8 +51,8 @@ async fn commands_and_flags() -> Vec<String> {
 pub async fn metrics(gateway: &Gateway, worker: &Worker) -> BTreeSet<String> {
     let mut names = BTreeSet::new();
     for admin in [gateway.admin, worker.admin] {
-        let answer = hookgate::http::client::get(admin, "/metrics").await;
-        let metrics = String::from_utf8_lossy(&answer.expect("metrics").1).into_owned();
+        let response = hookgate::http::client::get(admin, "/metrics").await;
+        let metrics = String::from_utf8_lossy(&response.expect("metrics").1).into_owned();
         let types = metrics
             .lines()
             .filter_map(|line| line.strip_prefix("# TYPE "));

@@ -53,10 +53,14 @@ async fn takes_over(release: &str, store: ParkingStore) -> Deployment {
     let state = read_json(&store.fixtures(release).join("state.json"));
     let deployment = Deployment::start(release, store).await;
     deployment.load_parking().await;
-    for (id, first_answer) in state["answers"].as_object().expect("answers") {
-        let answer = deployment.send(id).await;
-        assert_eq!((answer.status, answer.duplicate), (200, true), "{id}");
-        assert_eq!(answer.body, first_answer.as_str().expect("text"), "{id}");
+    for (id, first_response) in state["answers"].as_object().expect("answers") {
+        let response = deployment.send(id).await;
+        assert_eq!((response.status, response.duplicate), (200, true), "{id}");
+        assert_eq!(
+            response.body,
+            first_response.as_str().expect("text"),
+            "{id}"
+        );
     }
     assert_keeps(&json!(deployment.queued().await), &state["queued"]);
     assert_keeps(&deployment.json("parked show").await, &state["parked"]);
@@ -80,12 +84,12 @@ async fn takes_over(release: &str, store: ParkingStore) -> Deployment {
     assert_called(&deployment.mailer, &["queued-1", "queued-2"]).await;
 
     // A replay repeats the request that failed, with the same idempotency key.
-    deployment.mailer.refuse(&event("parked-1"), 422);
+    deployment.mailer.reject(&event("parked-1"), 422);
     deployment.run("replay --all", 1).await;
     assert_keeps(&deployment.latest_request(), &state["request"]);
 
     // The old worker already delivered `parked-1` to the ledger, so the ledger must not get it again.
-    deployment.mailer.heal();
+    deployment.mailer.recover();
     deployment.run("replay --all", 0).await;
     assert_called(&deployment.ledger, after_replay).await;
     assert_called(&deployment.mailer, &all).await;
@@ -94,21 +98,21 @@ async fn takes_over(release: &str, store: ParkingStore) -> Deployment {
 }
 
 #[tokio::test]
-async fn a_queue_and_a_parking_file_are_taken_over_whole() {
+async fn a_queue_and_a_parking_file_are_taken_over_intact() {
     for release in RELEASES {
         takes_over(release, ParkingStore::File).await;
     }
 }
 
 #[tokio::test]
-async fn a_queue_and_a_parking_table_in_dynamodb_are_taken_over_whole() {
+async fn a_queue_and_a_parking_table_in_dynamodb_are_taken_over_intact() {
     for release in RELEASES {
         takes_over(release, ParkingStore::DynamoDb).await;
     }
 }
 
 #[tokio::test]
-async fn a_queue_and_a_postgres_database_are_taken_over_whole_and_each_event_has_one_effect() {
+async fn a_queue_and_a_postgres_database_are_taken_over_intact_and_each_event_has_one_effect() {
     const ALL: &str =
         "delivered-1 delivered-2 dropped-1 parked-1 parked-2 parked-3 queued-1 queued-2";
     for release in RELEASES {
@@ -136,7 +140,7 @@ async fn every_released_command_flag_metric_and_provider_still_exists() {
         let deployment = Deployment::start(release, ParkingStore::File).await;
         let worker = deployment.worker().await;
         // Some metrics appear with the first delivery or failure.
-        deployment.mailer.refuse(&event("failing-1"), 422);
+        deployment.mailer.reject(&event("failing-1"), 422);
         assert_eq!(deployment.send("failing-1").await.status, 202);
         assert_eq!(deployment.send("new-1").await.status, 202);
         let metrics = || surface::metrics(&deployment.gateway, &worker);

@@ -88,24 +88,24 @@ impl Consumer {
     pub async fn drain(&self) -> Vec<String> {
         let mut all = Vec::new();
         loop {
-            let taken = self.receive(10).await;
-            if taken.is_empty() {
+            let received = self.receive(10).await;
+            if received.is_empty() {
                 return all;
             }
-            let failed = self.delete_all(&taken).await.expect("an answer");
+            let failed = self.delete_all(&received).await.expect("a response");
             assert!(failed.is_empty(), "{failed:?}");
-            all.extend(ids(&taken).into_iter().map(str::to_owned));
+            all.extend(ids(&received).into_iter().map(str::to_owned));
         }
     }
 
     /// Reads queue attributes in a single call, so that they are consistent with each other.
     async fn attributes<const N: usize>(&self, names: [&str; N]) -> [String; N] {
-        let asked = self.sqs.get_queue_attributes().queue_url(&self.url);
-        let told = asked
+        let request = self.sqs.get_queue_attributes().queue_url(&self.url);
+        let reported = request
             .set_attribute_names(Some(names.map(Into::into).into()))
             .send()
             .await;
-        let mut attributes = told.expect("an answer").attributes.unwrap_or_default();
+        let mut attributes = reported.expect("a response").attributes.unwrap_or_default();
         names.map(|name| attributes.remove(&name.into()).expect(name))
     }
 
@@ -128,7 +128,7 @@ impl Consumer {
 }
 
 pub async fn messages(receive: ReceiveMessageFluentBuilder) -> Vec<Message> {
-    let received = receive.send().await.expect("an answer");
+    let received = receive.send().await.expect("a response");
     received.messages.unwrap_or_default()
 }
 
@@ -142,7 +142,7 @@ pub fn receipt(message: &Message) -> &str {
 }
 
 /// Returns a message with a receipt handle that no queue issued.
-pub fn made_up() -> Message {
+pub fn forged_message() -> Message {
     Message::builder().receipt_handle("AQEB").build()
 }
 
@@ -162,8 +162,8 @@ pub fn ids(messages: &[Message]) -> Vec<&str> {
 }
 
 /// Returns the AWS error code of a failed call, or `ok`.
-pub fn code<T>(answer: Result<T, impl ProvideErrorMetadata>) -> String {
-    match answer {
+pub fn code<T>(response: Result<T, impl ProvideErrorMetadata>) -> String {
+    match response {
         Ok(_) => "ok".into(),
         Err(error) => error.code().expect("a code").into(),
     }

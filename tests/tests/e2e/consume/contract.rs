@@ -14,94 +14,96 @@ use aws_sdk_sqs::types::{ChangeMessageVisibilityBatchRequestEntry, Message};
 use hookgate_tests::poll::{DEADLINE, until};
 use tokio::task::JoinSet;
 
-use super::Consumed;
-use super::client::{Consumer, code, entry, ids, made_up, messages, receipt, system};
+use super::QueueSite;
+use super::client::{Consumer, code, entry, forged_message, ids, messages, receipt, system};
 
 macro_rules! contract {
-    ($($case:ident $(but $wrong:literal)?,)*) => {$(
+    ($($case:ident $(but $deviations:literal)?,)*) => {$(
         mod $case {
-            use super::{Consumed, judge};
+            use super::{QueueSite, assert_known_deviations};
 
             #[tokio::test]
             async fn embedded() {
-                let gateway = Consumed::start("[queue.embedded]\nmax_receives = 3\n").await;
+                let gateway = QueueSite::start("[queue.embedded]\nmax_receives = 3\n").await;
                 super::$case(&gateway, &gateway.consumer()).await;
             }
 
             #[tokio::test]
-            async fn stand_in() {
-                let gateway = Consumed::in_shared_emulator().await;
+            async fn emulator() {
+                let gateway = QueueSite::in_shared_emulator().await;
                 let case = async move { super::$case(&gateway, &gateway.consumer()).await };
-                let holds = tokio::spawn(case).await.is_ok();
-                judge(holds, &[$($wrong)?]);
+                let passed = tokio::spawn(case).await.is_ok();
+                assert_known_deviations(passed, &[$($deviations)?]);
             }
         }
     )*};
 }
 
 contract! {
-    a_batch_holds_a_group_in_order,
-    a_group_waits_for_its_message_in_flight_and_others_go_on,
+    a_batch_contains_a_group_in_order,
+    a_group_waits_for_its_message_in_flight_and_others_continue,
     eight_consumers_get_each_message_once_and_in_order,
-    a_message_comes_again_when_its_visibility_ends,
+    a_message_is_redelivered_when_its_visibility_ends,
     an_extended_visibility_outlasts_the_first,
-    a_message_given_back_does_not_wait_for_later_ones but "keeps a group locked while a later message is in flight",
-    an_expired_receipt_is_refused but "deletes by an expired receipt handle",
-    a_superseded_receipt_is_refused,
+    a_released_message_does_not_wait_for_later_ones but "keeps a group locked while a later message is in flight",
+    an_expired_receipt_is_rejected but "deletes by an expired receipt handle",
+    a_superseded_receipt_is_rejected,
     a_delete_may_be_repeated but "refuses a second delete",
     a_long_poll_waits_its_time,
     a_long_poll_ends_with_a_new_message_or_a_freed_group,
     a_repeated_attempt_gets_the_same_receipts but "has no ReceiveRequestAttemptId",
     entries_of_a_batch_fail_one_by_one,
-    a_malformed_batch_is_refused_whole,
-    numbers_out_of_range_are_refused but "takes a wait of 21 seconds",
+    a_malformed_batch_is_rejected_entirely,
+    numbers_out_of_range_are_rejected but "takes a wait of 21 seconds",
     unknown_queues_and_receipts_have_typed_errors,
-    a_message_received_too_often_is_dead_and_its_group_goes_on,
+    a_message_received_too_often_is_dead_and_its_group_continues,
     a_dead_letter_names_its_source_and_first_id but "does not rewrite a dead letter's attributes",
     a_move_task_brings_dead_letters_back_in_order but "has no StartMessageMoveTask",
     a_queue_is_purged_once_a_minute but "has no PurgeQueueInProgress",
 }
 
-fn judge(holds: bool, wrong: &[&str]) {
+fn assert_known_deviations(passed: bool, deviations: &[&str]) {
     assert_eq!(
-        holds,
-        wrong.is_empty(),
-        "the stand-in is listed as wrong in: {wrong:?}"
+        passed,
+        deviations.is_empty(),
+        "the emulator is listed as wrong in: {deviations:?}"
     );
-    for how in wrong {
+    for how in deviations {
         // Write to stderr directly, because the output of `eprintln!` is shown only when a test fails.
-        let _ = writeln!(std::io::stderr(), "unlike AWS, the stand-in {how}");
+        let _ = writeln!(std::io::stderr(), "unlike AWS, the emulator {how}");
     }
 }
 
-async fn a_batch_holds_a_group_in_order(gateway: &Consumed, queue: &Consumer) {
+async fn a_batch_contains_a_group_in_order(gateway: &QueueSite, queue: &Consumer) {
     gateway.accept(&["a1", "a2", "a3"]).await;
-    let taken = queue.receive(10).await;
-    assert_eq!(ids(&taken), ["a1", "a2", "a3"]);
+    let received = queue.receive(10).await;
+    assert_eq!(ids(&received), ["a1", "a2", "a3"]);
     assert_eq!(
-        taken[0].body(),
+        received[0].body(),
         Some(r#"{"id":"a1","customer":"a","note":"note"}"#)
     );
-    assert_eq!(system(&taken[0], "MessageGroupId"), "acme.orders.a");
+    assert_eq!(system(&received[0], "MessageGroupId"), "acme.orders.a");
     assert_eq!(
-        system(&taken[0], "MessageDeduplicationId"),
+        system(&received[0], "MessageDeduplicationId"),
         "acme.orders.a1"
     );
-    assert_eq!(system(&taken[0], "ApproximateReceiveCount"), "1");
-    assert!(taken.is_sorted_by(|a, b| system(a, "SequenceNumber") < system(b, "SequenceNumber")));
+    assert_eq!(system(&received[0], "ApproximateReceiveCount"), "1");
+    assert!(
+        received.is_sorted_by(|a, b| system(a, "SequenceNumber") < system(b, "SequenceNumber"))
+    );
     assert_eq!(queue.depth().await, (0, 3));
     assert!(
         queue
-            .delete_all(&taken)
+            .delete_all(&received)
             .await
-            .expect("an answer")
+            .expect("a response")
             .is_empty()
     );
     assert_eq!(queue.depth().await, (0, 0));
 }
 
-async fn a_group_waits_for_its_message_in_flight_and_others_go_on(
-    gateway: &Consumed,
+async fn a_group_waits_for_its_message_in_flight_and_others_continue(
+    gateway: &QueueSite,
     queue: &Consumer,
 ) {
     gateway.accept(&["a1"]).await;
@@ -112,7 +114,7 @@ async fn a_group_waits_for_its_message_in_flight_and_others_go_on(
     assert_eq!(queue.drain().await, ["a2"]);
 }
 
-async fn eight_consumers_get_each_message_once_and_in_order(gateway: &Consumed, queue: &Consumer) {
+async fn eight_consumers_get_each_message_once_and_in_order(gateway: &QueueSite, queue: &Consumer) {
     let sent: Vec<_> = (0..12)
         .flat_map(|n| ('a'..='e').map(move |group| format!("{group}{n}")))
         .collect();
@@ -145,7 +147,7 @@ async fn eight_consumers_get_each_message_once_and_in_order(gateway: &Consumed, 
     assert_eq!(by_group(&done.lock().expect("no panic")), by_group(&sent));
 }
 
-async fn a_message_comes_again_when_its_visibility_ends(gateway: &Consumed, queue: &Consumer) {
+async fn a_message_is_redelivered_when_its_visibility_ends(gateway: &QueueSite, queue: &Consumer) {
     gateway.accept(&["a1", "a2"]).await;
     let began = Instant::now();
     let first = messages(queue.receiving(1).visibility_timeout(1)).await;
@@ -157,39 +159,39 @@ async fn a_message_comes_again_when_its_visibility_ends(gateway: &Consumed, queu
     assert_ne!(again[0].receipt_handle, first[0].receipt_handle);
 }
 
-async fn an_extended_visibility_outlasts_the_first(gateway: &Consumed, queue: &Consumer) {
+async fn an_extended_visibility_outlasts_the_first(gateway: &QueueSite, queue: &Consumer) {
     gateway.accept(&["a1"]).await;
-    let taken = messages(queue.receiving(1).visibility_timeout(3)).await;
-    assert_eq!(code(queue.hide(&taken[0], 600).await), "ok");
+    let received = messages(queue.receiving(1).visibility_timeout(3)).await;
+    assert_eq!(code(queue.hide(&received[0], 600).await), "ok");
     assert_eq!(messages(queue.receiving(1).wait_time_seconds(4)).await, []);
-    assert_eq!(code(queue.delete(&taken[0]).await), "ok");
+    assert_eq!(code(queue.delete(&received[0]).await), "ok");
 }
 
-async fn a_message_given_back_does_not_wait_for_later_ones(gateway: &Consumed, queue: &Consumer) {
+async fn a_released_message_does_not_wait_for_later_ones(gateway: &QueueSite, queue: &Consumer) {
     gateway.accept(&["a1", "a2", "a3"]).await;
-    let taken = queue.receive(2).await;
-    assert_eq!(code(queue.hide(&taken[0], 0).await), "ok");
+    let received = queue.receive(2).await;
+    assert_eq!(code(queue.hide(&received[0], 0).await), "ok");
     assert_eq!(queue.drain().await, ["a1"], "a3 waits for a2");
 }
 
-async fn an_expired_receipt_is_refused(gateway: &Consumed, queue: &Consumer) {
+async fn an_expired_receipt_is_rejected(gateway: &QueueSite, queue: &Consumer) {
     gateway.accept(&["a1"]).await;
-    let taken = messages(queue.receiving(1).visibility_timeout(1)).await;
+    let received = messages(queue.receiving(1).visibility_timeout(1)).await;
     until("it is visible", || async { queue.depth().await == (1, 0) }).await;
-    let refused = queue.delete(&taken[0]).await;
+    let rejected = queue.delete(&received[0]).await;
     assert!(
-        format!("{refused:?}").contains("The receipt handle has expired."),
-        "{refused:?}"
+        format!("{rejected:?}").contains("The receipt handle has expired."),
+        "{rejected:?}"
     );
-    assert_eq!(code(refused), "InvalidParameterValue");
+    assert_eq!(code(rejected), "InvalidParameterValue");
     assert_eq!(
-        code(queue.hide(&taken[0], 60).await),
+        code(queue.hide(&received[0], 60).await),
         "InvalidParameterValue"
     );
     assert_eq!(queue.drain().await, ["a1"]);
 }
 
-async fn a_superseded_receipt_is_refused(gateway: &Consumed, queue: &Consumer) {
+async fn a_superseded_receipt_is_rejected(gateway: &QueueSite, queue: &Consumer) {
     gateway.accept(&["a1"]).await;
     let first = queue.receive(1).await;
     assert_eq!(code(queue.hide(&first[0], 0).await), "ok");
@@ -204,26 +206,26 @@ async fn a_superseded_receipt_is_refused(gateway: &Consumed, queue: &Consumer) {
     );
 }
 
-async fn a_delete_may_be_repeated(gateway: &Consumed, queue: &Consumer) {
+async fn a_delete_may_be_repeated(gateway: &QueueSite, queue: &Consumer) {
     gateway.accept(&["a1"]).await;
-    let taken = queue.receive(1).await;
+    let received = queue.receive(1).await;
     for _ in 0..2 {
-        assert_eq!(code(queue.delete(&taken[0]).await), "ok");
+        assert_eq!(code(queue.delete(&received[0]).await), "ok");
     }
     assert_eq!(
-        code(queue.hide(&taken[0], 0).await),
+        code(queue.hide(&received[0], 0).await),
         "InvalidParameterValue"
     );
 }
 
-async fn a_long_poll_waits_its_time(_: &Consumed, queue: &Consumer) {
+async fn a_long_poll_waits_its_time(_: &QueueSite, queue: &Consumer) {
     let began = Instant::now();
     assert_eq!(messages(queue.receiving(1).wait_time_seconds(1)).await, []);
     assert!((990..15_000).contains(&began.elapsed().as_millis()));
 }
 
 async fn a_long_poll_ends_with_a_new_message_or_a_freed_group(
-    gateway: &Consumed,
+    gateway: &QueueSite,
     queue: &Consumer,
 ) {
     let began = Instant::now();
@@ -241,7 +243,7 @@ async fn a_long_poll_ends_with_a_new_message_or_a_freed_group(
     assert!(began.elapsed() < Duration::from_secs(15));
 }
 
-async fn a_repeated_attempt_gets_the_same_receipts(gateway: &Consumed, queue: &Consumer) {
+async fn a_repeated_attempt_gets_the_same_receipts(gateway: &QueueSite, queue: &Consumer) {
     gateway.accept(&["a1"]).await;
     let attempt = || messages(queue.receiving(1).receive_request_attempt_id("first"));
     let first = attempt().await;
@@ -249,23 +251,23 @@ async fn a_repeated_attempt_gets_the_same_receipts(gateway: &Consumed, queue: &C
     assert_eq!(attempt().await, first);
 }
 
-async fn entries_of_a_batch_fail_one_by_one(gateway: &Consumed, queue: &Consumer) {
+async fn entries_of_a_batch_fail_one_by_one(gateway: &QueueSite, queue: &Consumer) {
     gateway.accept(&["a1", "a2", "a3"]).await;
-    let taken = queue.receive(3).await;
-    let batch = [taken[0].clone(), made_up(), taken[1].clone()];
-    let failed = queue.delete_all(&batch).await.expect("an answer");
+    let received = queue.receive(3).await;
+    let batch = [received[0].clone(), forged_message(), received[1].clone()];
+    let failed = queue.delete_all(&batch).await.expect("a response");
     assert_eq!(failed, ["1 ReceiptHandleIsInvalid"]);
 
     let mut back = queue
         .sqs
         .change_message_visibility_batch()
         .queue_url(&queue.url);
-    for (id, message) in [("bad", &made_up()), ("good", &taken[2])] {
+    for (id, message) in [("bad", &forged_message()), ("good", &received[2])] {
         let entry = ChangeMessageVisibilityBatchRequestEntry::builder().id(id);
         let entry = entry.receipt_handle(receipt(message)).visibility_timeout(0);
         back = back.entries(entry.build().expect("an entry"));
     }
-    let done = back.send().await.expect("an answer");
+    let done = back.send().await.expect("a response");
     assert_eq!(
         (done.failed[0].id(), done.failed[0].sender_fault),
         ("bad", true)
@@ -274,24 +276,24 @@ async fn entries_of_a_batch_fail_one_by_one(gateway: &Consumed, queue: &Consumer
     assert_eq!(queue.drain().await, ["a3"]);
 }
 
-async fn a_malformed_batch_is_refused_whole(_: &Consumed, queue: &Consumer) {
-    let refusal = |ids: &'static str| async move {
+async fn a_malformed_batch_is_rejected_entirely(_: &QueueSite, queue: &Consumer) {
+    let rejection = |ids: &'static str| async move {
         let entries = ids.split_whitespace().map(|id| entry(id, "AQEB")).collect();
         let batch = queue.sqs.delete_message_batch().queue_url(&queue.url);
-        let answer = batch.set_entries(Some(entries)).send().await;
-        answer.expect_err("a refusal").into_service_error()
+        let response = batch.set_entries(Some(entries)).send().await;
+        response.expect_err("a refusal").into_service_error()
     };
-    assert!(refusal("").await.is_empty_batch_request());
+    assert!(rejection("").await.is_empty_batch_request());
     assert!(
-        refusal("a b c d e f g h i j k")
+        rejection("a b c d e f g h i j k")
             .await
             .is_too_many_entries_in_batch_request()
     );
-    assert!(refusal("a a").await.is_batch_entry_ids_not_distinct());
-    assert!(refusal("a.b").await.is_invalid_batch_entry_id());
+    assert!(rejection("a a").await.is_batch_entry_ids_not_distinct());
+    assert!(rejection("a.b").await.is_invalid_batch_entry_id());
 }
 
-async fn numbers_out_of_range_are_refused(gateway: &Consumed, queue: &Consumer) {
+async fn numbers_out_of_range_are_rejected(gateway: &QueueSite, queue: &Consumer) {
     gateway.accept(&["a1"]).await;
     for receive in [
         queue.receiving(1).wait_time_seconds(21),
@@ -307,25 +309,25 @@ async fn numbers_out_of_range_are_refused(gateway: &Consumed, queue: &Consumer) 
     assert_eq!(queue.depth().await, (1, 0));
 }
 
-async fn unknown_queues_and_receipts_have_typed_errors(_: &Consumed, queue: &Consumer) {
+async fn unknown_queues_and_receipts_have_typed_errors(_: &QueueSite, queue: &Consumer) {
     let other = queue
         .receiving(1)
         .queue_url(queue.url.replace("events", "others"));
-    let refused = other.send().await.map_err(Error::from);
+    let rejected = other.send().await.map_err(Error::from);
     assert!(
-        matches!(refused, Err(Error::QueueDoesNotExist(_))),
-        "{refused:?}"
+        matches!(rejected, Err(Error::QueueDoesNotExist(_))),
+        "{rejected:?}"
     );
-    let refused = queue.delete(&made_up()).await;
+    let rejected = queue.delete(&forged_message()).await;
     assert!(
-        matches!(refused, Err(Error::ReceiptHandleIsInvalid(_))),
-        "{refused:?}"
+        matches!(rejected, Err(Error::ReceiptHandleIsInvalid(_))),
+        "{rejected:?}"
     );
 }
 
 /// Receives the next message three times and releases it each time. Returns the message from the last receive.
 async fn fail_thrice(queue: &Consumer) -> Message {
-    let mut last = made_up();
+    let mut last = forged_message();
     for _ in 0..3 {
         last = messages(queue.receiving(1).wait_time_seconds(20))
             .await
@@ -335,8 +337,8 @@ async fn fail_thrice(queue: &Consumer) -> Message {
     last
 }
 
-async fn a_message_received_too_often_is_dead_and_its_group_goes_on(
-    gateway: &Consumed,
+async fn a_message_received_too_often_is_dead_and_its_group_continues(
+    gateway: &QueueSite,
     queue: &Consumer,
 ) {
     gateway.accept(&["a1", "a2"]).await;
@@ -356,7 +358,7 @@ async fn a_message_received_too_often_is_dead_and_its_group_goes_on(
     assert_eq!(system(dead, "MessageGroupId"), "acme.orders.a");
 }
 
-async fn a_dead_letter_names_its_source_and_first_id(gateway: &Consumed, queue: &Consumer) {
+async fn a_dead_letter_names_its_source_and_first_id(gateway: &QueueSite, queue: &Consumer) {
     gateway.accept(&["a1"]).await;
     let last = fail_thrice(queue).await;
     assert_eq!(queue.receive(1).await, []);
@@ -368,7 +370,7 @@ async fn a_dead_letter_names_its_source_and_first_id(gateway: &Consumed, queue: 
     );
 }
 
-async fn a_move_task_brings_dead_letters_back_in_order(gateway: &Consumed, queue: &Consumer) {
+async fn a_move_task_brings_dead_letters_back_in_order(gateway: &QueueSite, queue: &Consumer) {
     gateway.accept(&["a1", "a2"]).await;
     fail_thrice(queue).await;
     fail_thrice(queue).await;
@@ -392,7 +394,7 @@ async fn a_move_task_brings_dead_letters_back_in_order(gateway: &Consumed, queue
             .source_arn(arn)
             .send()
             .await;
-        let task = tasks.expect("an answer").results()[0].clone();
+        let task = tasks.expect("a response").results()[0].clone();
         (task.status(), task.approximate_number_of_messages_moved) == (Some("COMPLETED"), 2)
     })
     .await;
@@ -400,15 +402,15 @@ async fn a_move_task_brings_dead_letters_back_in_order(gateway: &Consumed, queue
     assert_eq!(queue.dead().depth().await, (0, 0));
 }
 
-async fn a_queue_is_purged_once_a_minute(gateway: &Consumed, queue: &Consumer) {
+async fn a_queue_is_purged_once_a_minute(gateway: &QueueSite, queue: &Consumer) {
     gateway.accept(&["a1", "a2"]).await;
     queue.receive(1).await;
     let purge = || queue.sqs.purge_queue().queue_url(&queue.url).send();
     assert_eq!(code(purge().await), "ok");
     assert_eq!(queue.depth().await, (0, 0));
-    let refused = purge().await.map_err(Error::from);
+    let rejected = purge().await.map_err(Error::from);
     assert!(
-        matches!(refused, Err(Error::PurgeQueueInProgress(_))),
-        "{refused:?}"
+        matches!(rejected, Err(Error::PurgeQueueInProgress(_))),
+        "{rejected:?}"
     );
 }

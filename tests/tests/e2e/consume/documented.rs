@@ -11,7 +11,7 @@ use hookgate_tests::sign;
 use tokio::process::Command;
 
 use super::python::{command, installed, python, run};
-use super::{Consumed, SECRET};
+use super::{QueueSite, SECRET};
 
 const PYTHON: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
@@ -32,8 +32,8 @@ const BYTES: &str = "[tenants.acme.sources.bytes]\nplugin = \"hmac\"\nsecrets.se
 async fn consumed_by(program: &Path, arguments: &[&str]) -> Vec<String> {
     let mut printed = Vec::new();
     for consumed in [
-        Consumed::start(BYTES).await,
-        Consumed::at_stand_in(BYTES).await,
+        QueueSite::start(BYTES).await,
+        QueueSite::on_sqs(BYTES).await,
     ] {
         consumed.accept(&["a1", "b1", "a2"]).await;
         for (id, body) in [("binary", &b"a\xffz"[..]), ("empty", b"")] {
@@ -56,42 +56,46 @@ async fn consumed_by(program: &Path, arguments: &[&str]) -> Vec<String> {
         .await;
         child.start_kill().expect("it still runs");
         let output = child.wait_with_output().await.expect("it ends");
-        let said = String::from_utf8_lossy(&output.stdout).into_owned();
-        let [a1, a2, b1] = ["a1", "a2", "b1"].map(|id| said.find(&format!(r#""id":"{id}""#)));
-        assert!(a1.is_some() && a1 < a2 && b1.is_some(), "{said}");
-        printed.push(said);
+        let text = String::from_utf8_lossy(&output.stdout).into_owned();
+        let [a1, a2, b1] = ["a1", "a2", "b1"].map(|id| text.find(&format!(r#""id":"{id}""#)));
+        assert!(a1.is_some() && a1 < a2 && b1.is_some(), "{text}");
+        printed.push(text);
     }
     printed
 }
 
 /// Checks that an example consumer is short and prints each event once, with its body decoded.
-async fn does_what_the_page_says(source: &str, program: &Path, arguments: &[&str]) {
+async fn assert_documented_behavior(source: &str, program: &Path, arguments: &[&str]) {
     let lines = std::fs::read_to_string(source)
         .expect(source)
         .lines()
         .count();
     assert!(lines < 60, "{source} has {lines} lines");
-    for said in consumed_by(program, arguments).await {
-        assert_eq!(said.lines().count(), 5, "{said}");
-        assert_contains(&said, " hmac.event 3 a\u{fffd}z\n");
-        assert_contains(&said, " hmac.event 0 \n");
+    for output in consumed_by(program, arguments).await {
+        assert_eq!(output.lines().count(), 5, "{output}");
+        assert_contains(&output, " hmac.event 3 a\u{fffd}z\n");
+        assert_contains(&output, " hmac.event 0 \n");
     }
 }
 
 #[tokio::test]
-async fn the_consumer_in_python_does_what_the_page_says() {
-    does_what_the_page_says(PYTHON, &python(), &["-X", "utf8", PYTHON]).await;
+async fn the_consumer_in_python_works_as_documented() {
+    assert_documented_behavior(PYTHON, &python(), &["-X", "utf8", PYTHON]).await;
 }
 
 #[tokio::test]
-async fn the_consumer_in_rust_does_what_the_page_says() {
-    does_what_the_page_says(RUST, &built("examples/sdk"), &[]).await;
+async fn the_consumer_in_rust_works_as_documented() {
+    assert_documented_behavior(RUST, &built("examples/sdk"), &[]).await;
 }
 
 #[tokio::test]
 async fn the_consumer_on_the_library_handles_each_order_once() {
-    for said in consumed_by(&built("examples/consume"), &[]).await {
-        assert_eq!(said.matches("\"received an order\"").count(), 3, "{said}");
+    for output in consumed_by(&built("examples/consume"), &[]).await {
+        assert_eq!(
+            output.matches("\"received an order\"").count(),
+            3,
+            "{output}"
+        );
     }
 }
 
@@ -104,7 +108,7 @@ pub fn typescript(name: &str) -> (PathBuf, String) {
 }
 
 #[tokio::test]
-async fn the_consumer_in_typescript_fits_its_types_and_does_what_the_page_says() {
+async fn the_consumer_in_typescript_type_checks_and_works_as_documented() {
     let (packages, consumer) = typescript("consume.mts");
     let checked = Command::new("node")
         .arg(packages.join("typescript/bin/tsc"))
@@ -115,11 +119,11 @@ async fn the_consumer_in_typescript_fits_its_types_and_does_what_the_page_says()
         .output()
         .await
         .expect("node runs");
-    let said = String::from_utf8_lossy(&checked.stdout).into_owned();
-    assert!(checked.status.success(), "{said}");
+    let output = String::from_utf8_lossy(&checked.stdout).into_owned();
+    assert!(checked.status.success(), "{output}");
     let loader = packages.join("tsx/dist/loader.mjs");
     let loader = format!("file://{}", loader.display());
-    does_what_the_page_says(
+    assert_documented_behavior(
         TYPESCRIPT,
         Path::new("node"),
         &["--import", &loader, &consumer],
@@ -128,8 +132,8 @@ async fn the_consumer_in_typescript_fits_its_types_and_does_what_the_page_says()
 }
 
 #[tokio::test]
-async fn the_aws_cli_takes_a_message_and_deletes_it() {
-    let consumed = Consumed::start("").await;
+async fn the_aws_cli_receives_and_deletes_a_message() {
+    let consumed = QueueSite::start("").await;
     assert_eq!(consumed.deliver("a1", "ann").await, 202);
     let (python, aws) = (python(), installed("venv/bin/aws"));
     let aws = aws.display().to_string();
@@ -141,9 +145,9 @@ async fn the_aws_cli_takes_a_message_and_deletes_it() {
         run(&consumed, &python, &all).await
     };
     let names = ["--message-attribute-names", "All"];
-    let taken = sqs(&[&["receive-message"][..], &names].concat()).await;
-    let taken: serde_json::Value = serde_json::from_str(&taken).expect("JSON");
-    let message = &taken["Messages"][0];
+    let received = sqs(&[&["receive-message"][..], &names].concat()).await;
+    let received: serde_json::Value = serde_json::from_str(&received).expect("JSON");
+    let message = &received["Messages"][0];
     assert_eq!(message["MessageAttributes"]["ce-id"]["StringValue"], "a1");
     let receipt = message["ReceiptHandle"].as_str().expect("a receipt");
     sqs(&["delete-message", "--receipt-handle", receipt]).await;

@@ -7,7 +7,7 @@ use hookgate_tests::assert::assert_contains;
 use hookgate_tests::poll::until;
 
 use super::client::{Consumer, code};
-use super::{Consumed, configured, hookgate};
+use super::{QueueSite, configured, hookgate};
 
 const FIRST: &str = "access_keys.first = \"file:first.key\"";
 
@@ -19,7 +19,7 @@ fn exported(lines: &str) -> BTreeMap<&str, &str> {
 }
 
 /// Calls the queue with the credentials that the shell lines `lines` export, and returns the result.
-async fn told(gateway: &Consumed, lines: &str) -> String {
+async fn receive_result(gateway: &QueueSite, lines: &str) -> String {
     let of = exported(lines);
     let consumer = Consumer::new(
         gateway.queue(),
@@ -35,9 +35,9 @@ async fn keys_are_made_replaced_and_revoked_without_a_restart() {
         "[queue.listen]\naddress = \"127.0.0.1:0\"\n{FIRST}\n"
     ));
     let [key, config] = ["first.key", "hookgate.toml"].map(|name| directory.path().join(name));
-    let (_, said, _) = hookgate(&directory, "check").await;
+    let (_, output, _) = hookgate(&directory, "check").await;
     assert_contains(
-        &said,
+        &output,
         "hint: `hookgate queue keys new first` creates the file",
     );
     let (_, first, _) = hookgate(&directory, "queue keys new").await;
@@ -45,40 +45,46 @@ async fn keys_are_made_replaced_and_revoked_without_a_restart() {
         key.metadata().expect("the key").permissions().mode() & 0o777,
         0o600
     );
-    let (exit, lines, said) = hookgate(&directory, "queue keys new first").await;
+    let (exit, lines, output) = hookgate(&directory, "queue keys new first").await;
     assert!(
-        exit == 1 && lines.is_empty() && said.contains("already has a secret"),
-        "{said}"
+        exit == 1 && lines.is_empty() && output.contains("already has a secret"),
+        "{output}"
     );
-    let gateway = Consumed::serve(directory, &[]).await;
-    assert_eq!(told(&gateway, &first).await, "ok");
+    let gateway = QueueSite::serve(directory, &[]).await;
+    assert_eq!(receive_result(&gateway, &first).await, "ok");
 
     std::fs::remove_file(key).expect("the key");
     let (_, second, _) = hookgate(&gateway.directory, "queue keys new").await;
     until("the new secret works", async || {
-        told(&gateway, &second).await == "ok"
+        receive_result(&gateway, &second).await == "ok"
     })
     .await;
-    assert_eq!(told(&gateway, &first).await, "SignatureDoesNotMatch");
+    assert_eq!(
+        receive_result(&gateway, &first).await,
+        "SignatureDoesNotMatch"
+    );
 
-    let (_, third, said) = hookgate(&gateway.directory, "queue keys new").await;
-    let line = said
+    let (_, third, output) = hookgate(&gateway.directory, "queue keys new").await;
+    let line = output
         .lines()
         .find_map(|line| line.strip_prefix("#   "))
         .expect("a line to add");
     let text = std::fs::read_to_string(&config).expect("the configuration");
     std::fs::write(config, text.replace(FIRST, line)).expect("a change");
     until("the new key works", async || {
-        told(&gateway, &third).await == "ok"
+        receive_result(&gateway, &third).await == "ok"
     })
     .await;
-    assert_eq!(told(&gateway, &second).await, "InvalidClientTokenId");
+    assert_eq!(
+        receive_result(&gateway, &second).await,
+        "InvalidClientTokenId"
+    );
 }
 
 #[tokio::test]
-async fn the_lines_name_the_listener_and_what_is_left_to_do() {
+async fn the_output_names_the_listener_and_the_remaining_steps() {
     let elsewhere = "[queue.listen]\naddress = \"0.0.0.0:7\"\naccess_keys.a = \"env:KEY_OF_A\"\n";
-    for (config, endpoint, says) in [
+    for (config, endpoint, message) in [
         (
             "",
             "http://127.0.0.1:9324",
@@ -90,7 +96,7 @@ async fn the_lines_name_the_listener_and_what_is_left_to_do() {
             "Start the gateway with KEY_OF_A=",
         ),
     ] {
-        let (_, lines, said) = hookgate(&configured(config), "queue keys new").await;
+        let (_, lines, output) = hookgate(&configured(config), "queue keys new").await;
         let of = exported(&lines);
         assert_eq!(of["AWS_ENDPOINT_URL_SQS"], endpoint);
         assert_eq!(
@@ -98,15 +104,15 @@ async fn the_lines_name_the_listener_and_what_is_left_to_do() {
             format!("{endpoint}/000000000000/events.fifo")
         );
         assert!(
-            said.contains(says) && !said.contains(of["AWS_SECRET_ACCESS_KEY"]),
-            "{said}"
+            output.contains(message) && !output.contains(of["AWS_SECRET_ACCESS_KEY"]),
+            "{output}"
         );
     }
 }
 
 #[tokio::test]
 async fn no_key_is_made_that_could_not_work() {
-    for (config, id, expected, says) in [
+    for (config, id, expected, message) in [
         ("", "../a", 2, "letters, digits"),
         (
             "[queue]\nkind = \"sqs\"\n",
@@ -121,22 +127,22 @@ async fn no_key_is_made_that_could_not_work() {
             "cannot write no/a",
         ),
     ] {
-        let (exit, lines, said) =
+        let (exit, lines, output) =
             hookgate(&configured(config), &format!("queue keys new {id}")).await;
         assert!(
-            exit == expected && lines.is_empty() && said.contains(says),
-            "{exit}: {said}"
+            exit == expected && lines.is_empty() && output.contains(message),
+            "{exit}: {output}"
         );
     }
 }
 
 #[tokio::test]
-async fn a_secret_that_is_not_text_is_named_and_refuses_no_start() {
+async fn a_secret_that_is_not_text_is_named_and_rejects_no_start() {
     let directory = configured(&format!("[queue.listen]\n{FIRST}\n"));
     std::fs::write(directory.path().join("first.key"), [0xff; 32]).expect("a file");
-    let (exit, said, _) = hookgate(&directory, "check").await;
+    let (exit, output, _) = hookgate(&directory, "check").await;
     assert!(
-        exit == 0 && said.contains("first.key is not UTF-8 text"),
-        "{said}"
+        exit == 0 && output.contains("first.key is not UTF-8 text"),
+        "{output}"
     );
 }

@@ -6,7 +6,7 @@ use hookgate_tests::poll::until;
 use serde_json::{Value, json};
 
 use super::client::code;
-use super::{Consumed, LISTEN, configured, hookgate};
+use super::{LISTEN, QueueSite, configured, hookgate};
 use crate::compatibility::migration::old_directory;
 
 const MARKS: &str = "[queue.pressure]\nhigh_water = 3\nlow_water = 2\npoll = \"50ms\"\n";
@@ -14,7 +14,7 @@ const VISIBLE: &str = "hookgate_queue_depth{state=\"visible\"}";
 const IN_FLIGHT: &str = "hookgate_queue_depth{state=\"in-flight\"}";
 
 /// Delivers new events until one gets 429.
-async fn fill(gateway: &Consumed) {
+async fn fill(gateway: &QueueSite) {
     let mut number = 0;
     until("a new event is refused at the high mark", || {
         number += 1;
@@ -32,8 +32,8 @@ async fn fill(gateway: &Consumed) {
 }
 
 #[tokio::test]
-async fn water_marks_hold_from_the_first_consumer_on() {
-    let gateway = Consumed::start(MARKS).await;
+async fn water_marks_apply_from_the_first_consumer_on() {
+    let gateway = QueueSite::start(MARKS).await;
     gateway.accept(&["a1", "a2", "a3", "a4"]).await;
     gateway.gateway.until_metric(VISIBLE, 4).await;
     gateway.accept(&["a5"]).await;
@@ -56,9 +56,9 @@ async fn water_marks_hold_from_the_first_consumer_on() {
 }
 
 #[tokio::test]
-async fn water_marks_hold_without_a_consumer_where_that_is_configured() {
+async fn water_marks_apply_without_a_consumer_where_that_is_configured() {
     fill(
-        &Consumed::start(&format!(
+        &QueueSite::start(&format!(
             "{MARKS}[queue.embedded]\nlimits_from = \"start\"\n"
         ))
         .await,
@@ -67,8 +67,8 @@ async fn water_marks_hold_without_a_consumer_where_that_is_configured() {
 }
 
 #[tokio::test]
-async fn metrics_readyz_and_the_list_tell_depth_age_and_what_is_in_flight() {
-    let gateway = Consumed::start(&format!("{MARKS}[queue.embedded]\nmax_receives = 1\n")).await;
+async fn metrics_readyz_and_the_list_report_depth_age_and_messages_in_flight() {
+    let gateway = QueueSite::start(&format!("{MARKS}[queue.embedded]\nmax_receives = 1\n")).await;
     gateway.accept(&["a1", "a2", "a3", "a4", "a5", "a6"]).await;
     let queue = gateway.consumer();
     assert_eq!(code(queue.hide(&queue.receive(1).await[0], 0).await), "ok");
@@ -91,18 +91,21 @@ async fn metrics_readyz_and_the_list_tell_depth_age_and_what_is_in_flight() {
     let (_, text, _) = hookgate(&gateway.directory, &format!("{list} --json")).await;
     let listed: Value = serde_json::from_str(&text).expect("JSON");
     assert_eq!(listed["events"][0]["receives"], 1);
-    for told in [listed, gateway.gateway.readiness().await] {
+    for reported in [listed, gateway.gateway.readiness().await] {
         let of =
-            ["visible", "in_flight", "dead_letters", "limits"].map(|name| &told["queue"][name]);
+            ["visible", "in_flight", "dead_letters", "limits"].map(|name| &reported["queue"][name]);
         assert_eq!(json!(of), json!([3, 2, 1, "on"]));
-        assert!(told["queue"]["oldest_seconds"].as_u64() > Some(0), "{told}");
+        assert!(
+            reported["queue"]["oldest_seconds"].as_u64() > Some(0),
+            "{reported}"
+        );
     }
 }
 
 #[tokio::test]
-async fn check_says_what_becomes_of_messages() {
+async fn check_reports_how_messages_are_retained() {
     let start = "[queue.embedded]\nlimits_from = \"start\"\nretention = \"2days\"\n";
-    for (config, exit, says) in [
+    for (config, exit, message) in [
         (
             "",
             0,
@@ -126,13 +129,13 @@ async fn check_says_what_becomes_of_messages() {
     ] {
         let directory = configured(config);
         old_directory(&directory.path().join("data"), 50).expect("a directory of 0.1.0");
-        let (code, said, _) = hookgate(&directory, "check").await;
-        assert!(code == exit && said.contains(says), "{code}: {said}");
+        let (code, output, _) = hookgate(&directory, "check").await;
+        assert!(code == exit && output.contains(message), "{code}: {output}");
     }
 }
 
 #[tokio::test]
-async fn a_directory_of_the_first_release_keeps_100_000_old_messages_and_takes_new_ones() {
+async fn a_directory_of_the_first_release_keeps_100_000_old_messages_and_accepts_new_ones() {
     assert_old_messages_are_kept(100_000).await;
 }
 
@@ -146,13 +149,13 @@ async fn assert_old_messages_are_kept(count: u32) {
         "{LISTEN}{MARKS}[queue.embedded]\nretention = \"1h\"\n"
     ));
     old_directory(&directory.path().join("data"), count.into()).expect("a directory of 0.1.0");
-    let (_, said, _) = hookgate(&directory, "check").await;
+    let (_, output, _) = hookgate(&directory, "check").await;
     assert_contains(
-        &said,
+        &output,
         &format!("(up to sequence number {count} in data) are kept for 1h from that moment"),
     );
 
-    let gateway = Consumed::serve(directory, &[]).await;
+    let gateway = QueueSite::serve(directory, &[]).await;
     gateway.gateway.until_metric(VISIBLE, count.into()).await;
     gateway.accept(&["a1"]).await;
     assert_eq!(gateway.consumer().receive(10).await.len(), 10);

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use hookgate_tests::cli;
 use tokio::process::Command;
 
-use super::{ACCESS_SECRET, Consumed};
+use super::{ACCESS_SECRET, QueueSite};
 
 const SCRIPT: &str = r#"
 import hashlib, os, sys
@@ -84,7 +84,7 @@ pub fn python() -> PathBuf {
 }
 
 /// Returns a command that runs a consumer program with the queue's endpoint and access key.
-pub fn command(consumed: &Consumed, program: &Path, arguments: &[&str]) -> Command {
+pub fn command(consumed: &QueueSite, program: &Path, arguments: &[&str]) -> Command {
     let endpoint = format!("http://{}", consumed.queue());
     let mut command = Command::new(program);
     command
@@ -102,17 +102,17 @@ pub fn command(consumed: &Consumed, program: &Path, arguments: &[&str]) -> Comma
 }
 
 /// Runs a consumer program to completion and returns its output.
-pub async fn run(consumed: &Consumed, program: &Path, arguments: &[&str]) -> String {
+pub async fn run(consumed: &QueueSite, program: &Path, arguments: &[&str]) -> String {
     let mut command = command(consumed, program, arguments);
     cli::expect(&mut command, 0).await.stdout
 }
 
 #[tokio::test]
-async fn boto3_consumes_what_the_gateway_accepted() {
-    let consumed = Consumed::start("").await;
+async fn boto3_consumes_accepted_events() {
+    let consumed = QueueSite::start("").await;
     for id in ["a1", "a2"] {
         assert_eq!(consumed.deliver(id, "ann").await, 202);
     }
-    let said = run(&consumed, &python(), &["-c", SCRIPT]).await;
-    assert_eq!(said, "['a1', 'a2']\n");
+    let output = run(&consumed, &python(), &["-c", SCRIPT]).await;
+    assert_eq!(output, "['a1', 'a2']\n");
 }

@@ -10,7 +10,7 @@ use hookgate_tests::poll::until;
 use serde_json::Value;
 
 use super::client::{code, ids};
-use super::{Consumed, hookgate};
+use super::{QueueSite, hookgate};
 
 const CONFIG: &str = "[queue.pressure]\npoll = \"50ms\"\n[queue.embedded]\nmax_receives = 1\n";
 
@@ -31,8 +31,8 @@ struct SegmentContents {
 }
 
 impl SegmentContents {
-    async fn create() -> (Consumed, Self) {
-        let gateway = Consumed::start(CONFIG).await;
+    async fn create() -> (QueueSite, Self) {
+        let gateway = QueueSite::start(CONFIG).await;
         let queue = gateway.consumer();
         gateway.accept(&KEPT[..1]).await;
         assert_eq!(code(queue.hide(&queue.receive(1).await[0], 0).await), "ok");
@@ -45,7 +45,7 @@ impl SegmentContents {
         for number in 0..10 {
             assert_eq!(
                 gateway
-                    .deliver_noted(&format!("z{number}"), "z", &note)
+                    .deliver_with_note(&format!("z{number}"), "z", &note)
                     .await,
                 202
             );
@@ -65,21 +65,21 @@ impl SegmentContents {
         (gateway, contents)
     }
 
-    async fn assert_messages(&self, gateway: &Consumed) {
+    async fn assert_messages(&self, gateway: &QueueSite) {
         assert_eq!(gateway.gateway.queued().await, self.kept);
         assert_eq!(gateway.consumer().depth().await, (2, 1));
         assert_eq!(gateway.consumer().dead().depth().await, (1, 0));
     }
 
     /// Checks the messages and the claims, and consumes both queues.
-    async fn assert_usable(&self, gateway: &Consumed) {
+    async fn assert_usable(&self, gateway: &QueueSite) {
         self.assert_messages(gateway).await;
         for id in KEPT {
             assert_eq!(gateway.deliver(id, &id[..1]).await, 200, "{id}");
         }
         for id in ids(&self.large) {
             assert_eq!(
-                gateway.deliver_noted(id, "z", &self.note).await,
+                gateway.deliver_with_note(id, "z", &self.note).await,
                 200,
                 "{id}"
             );
@@ -91,7 +91,7 @@ impl SegmentContents {
     }
 }
 
-async fn until_reclaimed(gateway: &Consumed) {
+async fn until_reclaimed(gateway: &QueueSite) {
     let segment = gateway
         .directory
         .path()
@@ -101,10 +101,10 @@ async fn until_reclaimed(gateway: &Consumed) {
 
 async fn survives_a_kill(point: &str, passes: u32) {
     let (gateway, contents) = SegmentContents::create().await;
-    let gateway = gateway.doomed(point, passes).await;
+    let gateway = gateway.restart_with_fail_point(point, passes).await;
     // The kill can precede the response. It cannot precede the commit, which is what makes the segment worth freeing.
     let _ = gateway.consumer().delete_all(&contents.large).await;
-    let gateway = gateway.revived().await;
+    let gateway = gateway.restart_after_crash().await;
     contents.assert_messages(&gateway).await;
     until_reclaimed(&gateway).await;
     contents.assert_usable(&gateway.restart().await).await;
@@ -137,7 +137,7 @@ async fn a_backup_of_a_running_gateway_has_its_relocated_messages_and_record_fil
         .unwrap();
     assert!(failed.is_empty(), "{failed:?}");
     until_reclaimed(&gateway).await;
-    let Consumed {
+    let QueueSite {
         directory, gateway, ..
     } = gateway;
 
@@ -162,6 +162,6 @@ async fn a_backup_of_a_running_gateway_has_its_relocated_messages_and_record_fil
         assert!(data.join(name).exists(), "{name}");
     }
     contents
-        .assert_usable(&Consumed::serve(directory, &[]).await)
+        .assert_usable(&QueueSite::serve(directory, &[]).await)
         .await;
 }

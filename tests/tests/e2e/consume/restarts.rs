@@ -8,7 +8,7 @@ use aws_sdk_sqs::types::Message;
 use hookgate::failpoint::{AFTER_COMMIT, BEFORE_COMMIT, INSIDE_COMMIT};
 use hookgate_tests::poll::{DEADLINE, until};
 
-use super::Consumed;
+use super::QueueSite;
 use super::client::{code, ids, messages, system};
 
 /// The fail points of the single transaction that each operation uses, and whether the change is durable at that point.
@@ -20,40 +20,40 @@ const POINTS: [(&str, bool); 3] = [
 
 /// Returns a gateway in which `a0` is deleted, `a1` and `a2` are in flight, and `a3` is waiting. Also returns the two
 /// in-flight messages.
-async fn at_work(max_receives: u32) -> (Consumed, Vec<Message>) {
-    let gateway = Consumed::start(&format!(
+async fn with_messages_in_flight(max_receives: u32) -> (QueueSite, Vec<Message>) {
+    let gateway = QueueSite::start(&format!(
         "[queue.embedded]\nmax_receives = {max_receives}\n"
     ))
     .await;
     gateway.accept(&["a0", "a1", "a2", "a3"]).await;
-    let mut taken = gateway.consumer().receive(3).await;
+    let mut received = gateway.consumer().receive(3).await;
     assert_eq!(
-        code(gateway.consumer().delete(&taken.remove(0)).await),
+        code(gateway.consumer().delete(&received.remove(0)).await),
         "ok"
     );
-    (gateway, taken)
+    (gateway, received)
 }
 
-/// Like [`at_work`], but `a1` and `a2` have been released to the queue.
-async fn given_back(max_receives: u32) -> Consumed {
-    let (gateway, taken) = at_work(max_receives).await;
-    for message in &taken {
+/// Like [`with_messages_in_flight`], but `a1` and `a2` have been released to the queue.
+async fn with_released_messages(max_receives: u32) -> QueueSite {
+    let (gateway, received) = with_messages_in_flight(max_receives).await;
+    for message in &received {
         assert_eq!(code(gateway.consumer().hide(message, 0).await), "ok");
     }
     gateway
 }
 
-impl Consumed {
+impl QueueSite {
     /// Restarts the gateway so that it passes the fail point `passes` times and is killed there the next time.
-    pub(super) async fn doomed(self, point: &str, passes: u32) -> Self {
+    pub(super) async fn restart_with_fail_point(self, point: &str, passes: u32) -> Self {
         let points = format!("{point}={passes}*off->return");
         self.restart_with(&[("FAILPOINTS", &points)]).await
     }
 
     /// Waits until the gateway has been killed, and restarts it.
-    pub(super) async fn revived(mut self) -> Self {
-        let ended = tokio::time::timeout(DEADLINE, self.gateway.ended()).await;
-        assert_eq!(ended.expect("a kill").expect("a status").signal(), Some(9));
+    pub(super) async fn restart_after_crash(mut self) -> Self {
+        let exit = tokio::time::timeout(DEADLINE, self.gateway.wait()).await;
+        assert_eq!(exit.expect("a kill").expect("a status").signal(), Some(9));
         self.restart().await
     }
 }
@@ -61,13 +61,16 @@ impl Consumed {
 #[tokio::test]
 async fn a_killed_receive_loses_nothing() {
     for (point, is_done) in POINTS {
-        let gateway = given_back(5).await.doomed(point, 0).await;
+        let gateway = with_released_messages(5)
+            .await
+            .restart_with_fail_point(point, 0)
+            .await;
         let receive = gateway.consumer().receiving(2).visibility_timeout(1);
         assert!(receive.send().await.is_err(), "{point}");
-        let gateway = gateway.revived().await;
-        let taken = gateway.consumer().wait().await;
-        assert_eq!(ids(&taken), ["a1", "a2", "a3"], "{point}");
-        let receives = system(&taken[0], "ApproximateReceiveCount");
+        let gateway = gateway.restart_after_crash().await;
+        let received = gateway.consumer().wait().await;
+        assert_eq!(ids(&received), ["a1", "a2", "a3"], "{point}");
+        let receives = system(&received[0], "ApproximateReceiveCount");
         assert_eq!(receives, if is_done { "3" } else { "2" }, "{point}");
     }
 }
@@ -75,13 +78,13 @@ async fn a_killed_receive_loses_nothing() {
 #[tokio::test]
 async fn a_killed_delete_is_whole_or_undone_and_can_be_repeated() {
     for (point, is_done) in POINTS {
-        let (gateway, taken) = at_work(5).await;
-        let gateway = gateway.doomed(point, 0).await;
+        let (gateway, received) = with_messages_in_flight(5).await;
+        let gateway = gateway.restart_with_fail_point(point, 0).await;
         assert!(
-            gateway.consumer().delete_all(&taken).await.is_err(),
+            gateway.consumer().delete_all(&received).await.is_err(),
             "{point}"
         );
-        let gateway = gateway.revived().await;
+        let gateway = gateway.restart_after_crash().await;
         let queue = gateway.consumer();
         assert_eq!(
             queue.depth().await,
@@ -90,9 +93,9 @@ async fn a_killed_delete_is_whole_or_undone_and_can_be_repeated() {
         );
         assert!(
             queue
-                .delete_all(&taken)
+                .delete_all(&received)
                 .await
-                .expect("an answer")
+                .expect("a response")
                 .is_empty(),
             "{point}"
         );
@@ -104,13 +107,13 @@ async fn a_killed_delete_is_whole_or_undone_and_can_be_repeated() {
 #[tokio::test]
 async fn a_killed_change_of_visibility_loses_nothing() {
     for (point, is_done) in POINTS {
-        let (gateway, taken) = at_work(5).await;
-        let gateway = gateway.doomed(point, 0).await;
+        let (gateway, received) = with_messages_in_flight(5).await;
+        let gateway = gateway.restart_with_fail_point(point, 0).await;
         assert!(
-            gateway.consumer().hide(&taken[1], 0).await.is_err(),
+            gateway.consumer().hide(&received[1], 0).await.is_err(),
             "{point}"
         );
-        let gateway = gateway.revived().await;
+        let gateway = gateway.restart_after_crash().await;
         let queue = gateway.consumer();
         assert_eq!(
             queue.depth().await,
@@ -128,12 +131,15 @@ async fn a_killed_change_of_visibility_loses_nothing() {
 #[tokio::test]
 async fn a_killed_move_to_the_dead_letters_leaves_each_message_in_one_queue() {
     for (point, is_done) in POINTS {
-        let gateway = given_back(1).await.doomed(point, 0).await;
+        let gateway = with_released_messages(1)
+            .await
+            .restart_with_fail_point(point, 0)
+            .await;
         assert!(
             gateway.consumer().receiving(1).send().await.is_err(),
             "{point}"
         );
-        let gateway = gateway.revived().await;
+        let gateway = gateway.restart_after_crash().await;
         let queue = gateway.consumer();
         let depths = [queue.depth().await, queue.dead().depth().await];
         assert_eq!(
@@ -153,10 +159,10 @@ async fn a_killed_move_to_the_dead_letters_leaves_each_message_in_one_queue() {
 #[tokio::test]
 async fn a_move_task_killed_half_way_is_finished_by_the_next() {
     for (point, is_done) in POINTS {
-        let gateway = given_back(1).await;
+        let gateway = with_released_messages(1).await;
         assert_eq!(gateway.consumer().drain().await, ["a3"]);
         let arn = gateway.consumer().dead().arn().await;
-        let start = |gateway: &Consumed| {
+        let start = |gateway: &QueueSite| {
             let task = gateway
                 .consumer()
                 .sqs
@@ -165,10 +171,10 @@ async fn a_move_task_killed_half_way_is_finished_by_the_next() {
             // At this rate, each transaction moves one message.
             task.max_number_of_messages_per_second(10).send()
         };
-        let gateway = gateway.doomed(point, 1).await;
+        let gateway = gateway.restart_with_fail_point(point, 1).await;
         // The gateway may be killed before it responds.
         let _ = start(&gateway).await;
-        let gateway = gateway.revived().await;
+        let gateway = gateway.restart_after_crash().await;
         let queue = gateway.consumer();
         assert_eq!(
             queue.dead().depth().await,
@@ -186,16 +192,16 @@ async fn a_move_task_killed_half_way_is_finished_by_the_next() {
 
 #[tokio::test]
 async fn a_long_poll_on_an_empty_queue_commits_nothing() {
-    let gateway = Consumed::start("").await;
+    let gateway = QueueSite::start("").await;
     gateway.consumer().receive(1).await;
-    let gateway = gateway.doomed(BEFORE_COMMIT, 0).await;
+    let gateway = gateway.restart_with_fail_point(BEFORE_COMMIT, 0).await;
     let poll = gateway.consumer().receiving(1).wait_time_seconds(1);
     assert_eq!(messages(poll.receive_request_attempt_id("first")).await, []);
 }
 
 #[tokio::test]
-async fn a_long_poll_does_not_hold_up_a_drain() {
-    let consumed = Consumed::start("").await;
+async fn a_long_poll_does_not_block_a_drain() {
+    let consumed = QueueSite::start("").await;
     let queue = consumed.consumer();
     let waiting = tokio::spawn(async move { queue.wait().await });
     consumed
@@ -206,5 +212,5 @@ async fn a_long_poll_does_not_hold_up_a_drain() {
     let status = consumed.gateway.terminate().await.expect("it ends");
     assert!(status.success(), "{status}");
     assert!(began.elapsed() < Duration::from_secs(15));
-    assert_eq!(waiting.await.expect("an answer"), []);
+    assert_eq!(waiting.await.expect("a response"), []);
 }

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 
 use hookgate_tests::assert::assert_contains;
 use hookgate_tests::gateway::provider_id;
-use hookgate_tests::provider::Answer;
+use hookgate_tests::provider::Response;
 use serde_json::Value;
 
 use super::plan::Event;
-use super::provider::Seen;
+use super::provider::EventLog;
 
 /// The fields of a queue message that these checks need.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -45,39 +45,39 @@ impl Message {
 }
 
 /// Returns a description of every violated guarantee.
-pub fn violations(events: &[Event], seen: &[Seen], queue: &[Message]) -> Vec<String> {
-    let mut places: HashMap<(&str, &str), Vec<usize>> = HashMap::new();
-    for (place, message) in queue.iter().enumerate() {
+pub fn violations(events: &[Event], seen: &[EventLog], queue: &[Message]) -> Vec<String> {
+    let mut positions: HashMap<(&str, &str), Vec<usize>> = HashMap::new();
+    for (position, message) in queue.iter().enumerate() {
         let key = (message.source.as_str(), message.id.as_str());
-        places.entry(key).or_default().push(place);
+        positions.entry(key).or_default().push(position);
     }
-    let mut wrong = Vec::new();
-    let mut first_places = Vec::new();
+    let mut errors = Vec::new();
+    let mut first_positions = Vec::new();
     for (event, seen) in events.iter().zip(seen) {
-        let places = places
+        let positions = positions
             .remove(&(event.source, event.id.as_str()))
             .unwrap_or_default();
-        wrong.extend(miscounted(event, seen, places.len()));
-        let first = places.first().copied();
-        wrong.extend(first.and_then(|place| altered(event, seen, &queue[place])));
-        wrong.extend(inconsistent(event, seen));
-        first_places.push(first);
+        errors.extend(miscounted(event, seen, positions.len()));
+        let first = positions.first().copied();
+        errors.extend(first.and_then(|position| altered(event, seen, &queue[position])));
+        errors.extend(inconsistent(event, seen));
+        first_positions.push(first);
     }
-    wrong.extend(
-        places
+    errors.extend(
+        positions
             .keys()
             .map(|key| format!("{key:?} is in the queue and was never sent")),
     );
-    wrong.extend(mixed_groups(events, &first_places, queue));
-    wrong.extend(out_of_order(events, seen, &first_places));
-    wrong
+    errors.extend(mixed_groups(events, &first_positions, queue));
+    errors.extend(out_of_order(events, seen, &first_positions));
+    errors
 }
 
 fn name(event: &Event) -> String {
     format!("{} {}", event.source, event.id)
 }
 
-fn miscounted(event: &Event, seen: &Seen, times: usize) -> Option<String> {
+fn miscounted(event: &Event, seen: &EventLog, times: usize) -> Option<String> {
     let event = name(event);
     match times {
         0 if seen.acknowledged.is_some() => Some(format!("{event} is LOST: it got a 2xx")),
@@ -87,12 +87,12 @@ fn miscounted(event: &Event, seen: &Seen, times: usize) -> Option<String> {
 }
 
 /// Checks that the message has the event's original body and comes from the delivery that every response names.
-fn altered(event: &Event, seen: &Seen, message: &Message) -> Option<String> {
+fn altered(event: &Event, seen: &EventLog, message: &Message) -> Option<String> {
     if message.body.as_bytes() != &event.signed.body[..] {
         return Some(format!("{} has another body in the queue", name(event)));
     }
-    let promise = seen.promises.first()?;
-    let named: Value = serde_json::from_slice(&promise.body).unwrap_or_default();
+    let success = seen.successes.first()?;
+    let named: Value = serde_json::from_slice(&success.body).unwrap_or_default();
     (named["delivery_id"] != message.delivery.as_str()).then(|| {
         format!(
             "{}: the answer is of another delivery than the message",
@@ -102,35 +102,40 @@ fn altered(event: &Event, seen: &Seen, message: &Message) -> Option<String> {
 }
 
 /// Checks that all 2xx responses for an event have the same body, and that all but the first are marked as duplicates.
-fn inconsistent(event: &Event, seen: &Seen) -> Option<String> {
-    let bodies: HashSet<_> = seen.promises.iter().map(|answer| &answer.body).collect();
-    let fits = |answer: &Answer| answer.status == if answer.duplicate { 200 } else { 202 };
-    let firsts = seen
-        .promises
+fn inconsistent(event: &Event, seen: &EventLog) -> Option<String> {
+    let bodies: HashSet<_> = seen
+        .successes
         .iter()
-        .filter(|answer| !answer.duplicate)
+        .map(|response| &response.body)
+        .collect();
+    let is_expected =
+        |response: &Response| response.status == if response.duplicate { 200 } else { 202 };
+    let firsts = seen
+        .successes
+        .iter()
+        .filter(|response| !response.duplicate)
         .count();
-    if bodies.len() <= 1 && firsts <= 1 && seen.promises.iter().all(fits) {
+    if bodies.len() <= 1 && firsts <= 1 && seen.successes.iter().all(is_expected) {
         return None;
     }
     Some(format!(
         "{} got answers that do not agree: {:?}",
         name(event),
-        seen.promises
+        seen.successes
     ))
 }
 
-fn mixed_groups(events: &[Event], places: &[Option<usize>], queue: &[Message]) -> Vec<String> {
+fn mixed_groups(events: &[Event], positions: &[Option<usize>], queue: &[Message]) -> Vec<String> {
     let mut ours: BTreeMap<&str, HashSet<(&str, &str)>> = BTreeMap::new();
     let mut theirs: BTreeMap<(&str, &str), HashSet<&str>> = BTreeMap::new();
-    for (event, place) in events.iter().zip(places) {
-        let Some(place) = place else { continue };
-        let (group, held) = (
+    for (event, position) in events.iter().zip(positions) {
+        let Some(position) = position else { continue };
+        let (group, queued) = (
             (event.source, event.group.as_str()),
-            queue[*place].group.as_str(),
+            queue[*position].group.as_str(),
         );
-        ours.entry(held).or_default().insert(group);
-        theirs.entry(group).or_default().insert(held);
+        ours.entry(queued).or_default().insert(group);
+        theirs.entry(group).or_default().insert(queued);
     }
     let mixed = ours.iter().filter(|(_, groups)| groups.len() > 1);
     let split = theirs.iter().filter(|(_, groups)| groups.len() > 1);
@@ -142,32 +147,32 @@ fn mixed_groups(events: &[Event], places: &[Option<usize>], queue: &[Message]) -
 
 /// Checks the ordering guarantee: if one event's 2xx was read before another event's first request started, the first
 /// event precedes the second in their message group.
-fn out_of_order(events: &[Event], seen: &[Seen], places: &[Option<usize>]) -> Vec<String> {
-    let mut wrong = Vec::new();
+fn out_of_order(events: &[Event], seen: &[EventLog], positions: &[Option<usize>]) -> Vec<String> {
+    let mut errors = Vec::new();
     for (a, first) in events.iter().enumerate() {
         for (b, second) in events.iter().enumerate() {
             let same_group = first.source == second.source && first.group == second.group;
-            let promised = matches!(
+            let accepted = matches!(
                 (seen[a].acknowledged, seen[b].first_sent),
                 (Some(acknowledged), Some(sent)) if acknowledged < sent
             );
-            let kept = !matches!((places[a], places[b]), (Some(a), Some(b)) if a >= b);
-            if same_group && promised && !kept {
+            let kept = !matches!((positions[a], positions[b]), (Some(a), Some(b)) if a >= b);
+            if same_group && accepted && !kept {
                 let (first, second) = (name(first), name(second));
-                wrong.push(format!(
+                errors.push(format!(
                     "{first} was acknowledged before {second} was sent, and follows it"
                 ));
             }
         }
     }
-    wrong
+    errors
 }
 
 /// Counts the pairs of events to which the ordering guarantee applies. With no such pairs, the order check proves
 /// nothing.
-pub fn promised_pairs(events: &[Event], seen: &[Seen]) -> usize {
+pub fn ordered_pairs(events: &[Event], seen: &[EventLog]) -> usize {
     let all = || events.iter().zip(seen);
-    let follows = |(a, first): (&Event, &Seen), (b, second): (&Event, &Seen)| {
+    let follows = |(a, first): (&Event, &EventLog), (b, second): (&Event, &EventLog)| {
         a.source == b.source
             && a.group == b.group
             && matches!((first.acknowledged, second.first_sent), (Some(x), Some(y)) if x < y)
@@ -192,11 +197,11 @@ mod tests {
         }
     }
 
-    fn seen(sent: u64, acknowledged: u64, delivery: &str) -> Seen {
-        Seen {
+    fn seen(sent: u64, acknowledged: u64, delivery: &str) -> EventLog {
+        EventLog {
             first_sent: Some(sent),
             acknowledged: Some(acknowledged),
-            promises: vec![Answer {
+            successes: vec![Response {
                 headers: http::HeaderMap::new(),
                 status: 202,
                 duplicate: false,
@@ -218,14 +223,14 @@ mod tests {
 
     /// Returns the violations that are reported for this queue, given that event `a` was acknowledged before `b` was
     /// sent.
-    fn said(queue: &[Message]) -> String {
+    fn describe_errors(queue: &[Message]) -> String {
         let events = [event("a"), event("b")];
         let seen = [seen(0, 1, "d-a"), seen(2, 3, "d-b")];
         violations(&events, &seen, queue).join("; ")
     }
 
     #[test]
-    fn every_kind_of_broken_promise_is_seen() {
+    fn every_kind_of_violation_is_detected() {
         let (a, b) = (message("a", "d-a"), message("b", "d-b"));
         let other_group = Message {
             group: "run.orders.customer-2".into(),
@@ -235,7 +240,7 @@ mod tests {
             body: "c".into(),
             ..b.clone()
         };
-        assert_eq!(said(&[a.clone(), b.clone()]), "");
+        assert_eq!(describe_errors(&[a.clone(), b.clone()]), "");
         for (queue, verdict) in [
             (vec![a.clone()], "orders b is LOST"),
             (
@@ -251,17 +256,17 @@ mod tests {
             (vec![a.clone(), other_group], "a group is split"),
             (vec![a, other_body], "another body"),
         ] {
-            let said = said(&queue);
-            assert!(said.contains(verdict), "{said:?} is not {verdict:?}");
+            let output = describe_errors(&queue);
+            assert!(output.contains(verdict), "{output:?} is not {verdict:?}");
         }
     }
 
     #[test]
-    fn answers_that_do_not_agree_are_seen() {
+    fn responses_that_do_not_agree_are_seen() {
         let mut twice = seen(0, 1, "d-a");
-        twice.promises.extend(seen(0, 1, "d-a").promises);
+        twice.successes.extend(seen(0, 1, "d-a").successes);
         let queue = [message("a", "d-a")];
-        let said = violations(&[event("a")], &[twice], &queue).join("; ");
-        assert_contains(&said, "answers that do not agree");
+        let output = violations(&[event("a")], &[twice], &queue).join("; ");
+        assert_contains(&output, "answers that do not agree");
     }
 }

@@ -8,7 +8,7 @@ use hookgate::failpoint;
 use hookgate_tests::provider::Signed;
 use hookgate_tests::sign;
 
-use crate::world;
+use crate::setup;
 
 /// The fail points at which the gateway kills itself.
 pub const FAIL_POINTS: [&str; 5] = [
@@ -24,12 +24,12 @@ pub const SECRET: &str = "a secret that only this test knows";
 
 /// The way in which a gateway is killed.
 #[derive(Debug, Clone)]
-pub enum Death {
+pub enum Crash {
     /// The gateway kills itself at this fail point, after passing it this many times.
     At(&'static str, usize),
     /// The test kills the gateway after the providers have read this many more responses.
-    AfterAnswers(usize),
-    /// Like `AfterAnswers`, followed by a second kill this many microseconds into the next start, which repairs the
+    AfterResponses(usize),
+    /// Like `AfterResponses`, followed by a second kill this many microseconds into the next start, which repairs the
     /// database.
     WhileOpening(usize, u64),
 }
@@ -71,7 +71,7 @@ pub struct Plan {
     /// The steps of each provider.
     pub providers: Vec<Vec<Step>>,
     /// How each successive gateway is killed. A gateway that is still running when the providers finish is stopped.
-    pub deaths: Vec<Death>,
+    pub crashes: Vec<Crash>,
     /// Whether the last gateway is stopped gracefully rather than killed.
     pub stops: bool,
 }
@@ -84,7 +84,7 @@ impl Plan {
             tenant: format!("run-{seed}"),
             events: Vec::new(),
             providers: Vec::new(),
-            deaths: Vec::new(),
+            crashes: Vec::new(),
             stops: rng.bool(),
         };
         for _ in 0..rng.usize(2..=6) {
@@ -94,27 +94,27 @@ impl Plan {
         // The first kill cycles through all kinds as the seed increases, so that every fail point is covered.
         let kinds = FAIL_POINTS.len() as u64 + 1;
         let first = usize::try_from(seed % kinds).unwrap_or_default();
-        plan.deaths.push(death(first, &mut rng));
+        plan.crashes.push(crash(first, &mut rng));
         for _ in 0..rng.usize(0..=2) {
             let kind = rng.usize(0..=FAIL_POINTS.len());
-            plan.deaths.push(death(kind, &mut rng));
+            plan.crashes.push(crash(kind, &mut rng));
         }
         plan
     }
 
     /// Returns the environment variables for a gateway that is to be killed in this way.
-    pub fn environment(death: Option<&Death>) -> Vec<(&'static str, String)> {
+    pub fn environment(crash: Option<&Crash>) -> Vec<(&'static str, String)> {
         let mut environment = vec![("SECRET", SECRET.to_owned())];
-        if let Some(Death::At(place, passes)) = death {
-            environment.push(("FAILPOINTS", format!("{place}={passes}*off->return")));
+        if let Some(Crash::At(point, passes)) = crash {
+            environment.push(("FAILPOINTS", format!("{point}={passes}*off->return")));
         }
         environment
     }
 
     /// Returns the configuration that all gateways of this run use.
     pub fn config(&self) -> String {
-        let orders = world::orders(&self.tenant, "orders", "SECRET");
-        world::head() + &orders + &world::github(&self.tenant, "SECRET")
+        let orders = setup::orders(&self.tenant, "orders", "SECRET");
+        setup::head() + &orders + &setup::github(&self.tenant, "SECRET")
     }
 
     fn provider(&mut self, rng: &mut Rng) -> Vec<Step> {
@@ -160,7 +160,7 @@ impl Plan {
         let path = format!("{}/{source}", self.tenant);
         let (group, signed) = if is_order {
             let customer = format!("customer-{group}");
-            let signed = world::order(&path, SECRET, &id, &customer, &note);
+            let signed = setup::order(&path, SECRET, &id, &customer, &note);
             (customer, signed)
         } else {
             let body = format!(
@@ -182,7 +182,7 @@ impl Plan {
     fn forged(&self, event: usize) -> Signed {
         let path = format!("{}/orders", self.tenant);
         let id = format!("forged-{event}");
-        world::order(
+        setup::order(
             &path,
             "not the secret of the source",
             &id,
@@ -192,12 +192,12 @@ impl Plan {
     }
 }
 
-fn death(kind: usize, rng: &mut Rng) -> Death {
+fn crash(kind: usize, rng: &mut Rng) -> Crash {
     // One commit may include the events of all providers, so a run has fewer commits than responses.
     match FAIL_POINTS.get(kind) {
-        Some(place) if place.ends_with("commit") => Death::At(place, rng.usize(0..6)),
-        Some(place) => Death::At(place, rng.usize(0..10)),
-        None if rng.u8(0..3) == 0 => Death::WhileOpening(rng.usize(0..6), rng.u64(0..150_000)),
-        None => Death::AfterAnswers(rng.usize(0..10)),
+        Some(point) if point.ends_with("commit") => Crash::At(point, rng.usize(0..6)),
+        Some(point) => Crash::At(point, rng.usize(0..10)),
+        None if rng.u8(0..3) == 0 => Crash::WhileOpening(rng.usize(0..6), rng.u64(0..150_000)),
+        None => Crash::AfterResponses(rng.usize(0..10)),
     }
 }

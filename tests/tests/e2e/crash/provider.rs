@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use fastrand::Rng;
-use hookgate_tests::provider::{Answer, Connection, Signed};
+use hookgate_tests::provider::{Connection, Response, Signed};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
@@ -22,13 +22,13 @@ const ATTEMPTS: usize = 10_000;
 
 /// The journal entry for one event.
 #[derive(Debug, Clone, Default)]
-pub struct Seen {
+pub struct EventLog {
     /// The journal time at which the event's first request started.
     pub first_sent: Option<u64>,
     /// The journal time at which the event's first 2xx had been read completely.
     pub acknowledged: Option<u64>,
     /// Every 2xx response that was read completely.
-    pub promises: Vec<Answer>,
+    pub successes: Vec<Response>,
 }
 
 /// The state that all simulated providers share.
@@ -38,10 +38,10 @@ pub struct Providers {
     /// The address of the current or most recent gateway.
     pub address: watch::Sender<SocketAddr>,
     /// The number of responses that were read completely.
-    pub answers: watch::Sender<usize>,
+    pub responses: watch::Sender<usize>,
     time: AtomicU64,
-    seen: Mutex<HashMap<usize, Seen>>,
-    wrong: Mutex<Vec<String>>,
+    seen: Mutex<HashMap<usize, EventLog>>,
+    errors: Mutex<Vec<String>>,
 }
 
 impl Providers {
@@ -50,10 +50,10 @@ impl Providers {
         Self {
             plan,
             address: watch::channel(SocketAddr::from(([127, 0, 0, 1], 9))).0,
-            answers: watch::channel(0).0,
+            responses: watch::channel(0).0,
             time: AtomicU64::new(0),
             seen: Mutex::default(),
-            wrong: Mutex::default(),
+            errors: Mutex::default(),
         }
     }
 
@@ -62,7 +62,7 @@ impl Providers {
         let mut all = JoinSet::new();
         for (number, steps) in self.plan.providers.iter().enumerate() {
             let (providers, steps) = (Arc::clone(self), steps.clone());
-            let mut line = Line::new(Arc::clone(self), number as u64);
+            let mut line = Sender::new(Arc::clone(self), number as u64);
             all.spawn(async move {
                 for step in steps {
                     providers.step(step, &mut line).await;
@@ -73,70 +73,70 @@ impl Providers {
     }
 
     /// Returns the journal entry for an event.
-    pub fn seen(&self, event: usize) -> Seen {
+    pub fn seen(&self, event: usize) -> EventLog {
         let seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
         seen.get(&event).cloned().unwrap_or_default()
     }
 
     /// Returns the observed violations, which are not allowed even from a gateway that is being killed.
-    pub fn wrong(&self) -> Vec<String> {
-        self.wrong
+    pub fn errors(&self) -> Vec<String> {
+        self.errors
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .clone()
     }
 
-    async fn step(self: &Arc<Self>, step: Step, line: &mut Line) {
+    async fn step(self: &Arc<Self>, step: Step, line: &mut Sender) {
         match step {
             Step::Deliver(event, copies) => self.deliver(event, copies, line).await,
-            Step::Again(event) => line.persist(event).await,
+            Step::Again(event) => line.retry_until_accepted(event).await,
             Step::Once(event) => {
                 line.attempt(event).await;
             }
             Step::Forged(signed) => {
-                if let Some(answer) = line.send(&signed).await
-                    && answer.is_promise()
+                if let Some(response) = line.send(&signed).await
+                    && response.is_success()
                 {
-                    self.accuse(format!("a forged delivery was answered {answer:?}"));
+                    self.record_error(format!("a forged delivery was answered {response:?}"));
                 }
             }
         }
     }
 
     /// Delivers concurrent copies of an event. Each copy has its own connection and retries independently.
-    async fn deliver(self: &Arc<Self>, event: usize, copies: usize, line: &mut Line) {
+    async fn deliver(self: &Arc<Self>, event: usize, copies: usize, line: &mut Sender) {
         let mut others = JoinSet::new();
         for copy in 1..copies {
-            let mut line = Line::new(Arc::clone(self), (event * 10 + copy) as u64);
-            others.spawn(async move { line.persist(event).await });
+            let mut line = Sender::new(Arc::clone(self), (event * 10 + copy) as u64);
+            others.spawn(async move { line.retry_until_accepted(event).await });
         }
-        line.persist(event).await;
+        line.retry_until_accepted(event).await;
         while others.join_next().await.is_some() {}
     }
 
-    fn accuse(&self, what: String) {
-        let mut wrong = self.wrong.lock().unwrap_or_else(PoisonError::into_inner);
-        wrong.push(what);
+    fn record_error(&self, description: String) {
+        let mut errors = self.errors.lock().unwrap_or_else(PoisonError::into_inner);
+        errors.push(description);
     }
 
     fn now(&self) -> u64 {
         self.time.fetch_add(1, Ordering::SeqCst)
     }
 
-    fn note(&self, event: usize, change: impl FnOnce(&mut Seen)) {
+    fn note(&self, event: usize, change: impl FnOnce(&mut EventLog)) {
         let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
         change(seen.entry(event).or_default());
     }
 }
 
 /// A provider's connection, which follows the gateway to its new address after each restart.
-pub struct Line {
+pub struct Sender {
     providers: Arc<Providers>,
     open: Option<(SocketAddr, Connection)>,
     rng: Rng,
 }
 
-impl Line {
+impl Sender {
     /// Creates a connection that is opened on first use.
     pub fn new(providers: Arc<Providers>, seed: u64) -> Self {
         Self {
@@ -147,12 +147,12 @@ impl Line {
     }
 
     /// Retries an event until a complete 2xx response is read.
-    async fn persist(&mut self, event: usize) {
+    async fn retry_until_accepted(&mut self, event: usize) {
         for _ in 0..ATTEMPTS {
             if self
                 .attempt(event)
                 .await
-                .is_some_and(|answer| answer.is_promise())
+                .is_some_and(|response| response.is_success())
             {
                 return;
             }
@@ -160,38 +160,40 @@ impl Line {
             tokio::time::sleep(Duration::from_millis(self.rng.u64(1..10))).await;
         }
         self.providers
-            .accuse(format!("event {event} was refused {ATTEMPTS} times"));
+            .record_error(format!("event {event} was refused {ATTEMPTS} times"));
     }
 
     /// Delivers an event once. Returns `None` if no complete response arrived.
-    pub async fn attempt(&mut self, event: usize) -> Option<Answer> {
+    pub async fn attempt(&mut self, event: usize) -> Option<Response> {
         let providers = Arc::clone(&self.providers);
         let sent = providers.now();
         providers.note(event, |seen| {
             seen.first_sent = Some(seen.first_sent.unwrap_or(sent));
         });
-        let answer = self.send(&providers.plan.events[event].signed).await?;
+        let response = self.send(&providers.plan.events[event].signed).await?;
         let read = providers.now();
-        match answer.status {
+        match response.status {
             200..300 => providers.note(event, |seen| {
                 seen.acknowledged = Some(seen.acknowledged.unwrap_or(read));
-                seen.promises.push(answer.clone());
+                seen.successes.push(response.clone());
             }),
             // A 404 comes from another run's gateway that has reused the killed gateway's port.
             404 | 409 | 503 => {}
-            _ => providers.accuse(format!("event {event} was answered {answer:?}")),
+            _ => providers.record_error(format!("event {event} was answered {response:?}")),
         }
-        Some(answer)
+        Some(response)
     }
 
-    async fn send(&mut self, signed: &Signed) -> Option<Answer> {
+    async fn send(&mut self, signed: &Signed) -> Option<Response> {
         let address = *self.providers.address.borrow();
         let open = self.open.take().filter(|(to, _)| *to == address);
         let (_, connection) = self
             .open
             .insert(open.unwrap_or_else(|| (address, Connection::to(address))));
-        let answer = connection.deliver(signed).await.ok()?;
-        self.providers.answers.send_modify(|answers| *answers += 1);
-        Some(answer)
+        let response = connection.deliver(signed).await.ok()?;
+        self.providers
+            .responses
+            .send_modify(|responses| *responses += 1);
+        Some(response)
     }
 }

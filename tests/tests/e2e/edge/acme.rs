@@ -54,8 +54,8 @@ async fn start(lifetime: u32) -> (AppSite, Pebble) {
         .client(None)
         .handshake(connect(1, management).await, "127.0.0.1")
         .await;
-    let answer = exchange(stream.unwrap(), b"GET /roots/0 HTTP/1.0\r\n\r\n").await;
-    let root = String::from_utf8(answer.unwrap().body).unwrap();
+    let response = exchange(stream.unwrap(), b"GET /roots/0 HTTP/1.0\r\n\r\n").await;
+    let root = String::from_utf8(response.unwrap().body).unwrap();
     (
         site,
         Pebble {

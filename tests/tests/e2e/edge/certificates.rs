@@ -195,8 +195,8 @@ async fn a_certificate_in_secrets_manager_is_rotated() {
     let keys =
         "[server]\ntls_certificate = 'secretsmanager:tls#pem'\ntls_key = 'secretsmanager:tls#key'";
     let (head, source) = (
-        world::head().replace("[server]", keys),
-        world::github("acme", "SECRET"),
+        setup::head().replace("[server]", keys),
+        setup::github("acme", "SECRET"),
     );
     aws.upload(&format!("{head}[aws]\nsecret_refresh = '100ms'\n{source}"))
         .await;

@@ -142,8 +142,8 @@ async fn only_an_admin_adds_the_requirement_and_an_older_connection_must_reconne
         .await;
     }
     // Nothing in this request asks for the connection to be closed.
-    let answer = exchange(older, b"GET /in/shop/github HTTP/1.1\r\nHost: a\r\n\r\n").await;
-    assert_eq!(answer.unwrap().status, 503);
+    let response = exchange(older, b"GET /in/shop/github HTTP/1.1\r\nHost: a\r\n\r\n").await;
+    assert_eq!(response.unwrap().status, 503);
     let request = serialize(
         &Signed {
             target: "/in/shop/github".into(),

@@ -114,9 +114,9 @@ pub async fn call(
     expected: u16,
 ) -> Value {
     let request = Signed::api(token, line, body.to_string());
-    let answer = Connection::to(gateway.api.unwrap()).send(&request).await;
-    assert_eq!(answer.status, expected, "{line}: {:?}", answer.body);
-    serde_json::from_slice(&answer.body).unwrap()
+    let response = Connection::to(gateway.api.unwrap()).send(&request).await;
+    assert_eq!(response.status, expected, "{line}: {:?}", response.body);
+    serde_json::from_slice(&response.body).unwrap()
 }
 
 #[tokio::test]
@@ -141,7 +141,7 @@ async fn a_tenant_sets_an_allowlist_through_the_api() {
     ] {
         let source =
             json!({ "plugin": "github", "secrets": { "secret": [SECRET] }, "allow_from": list });
-        let answer = call(
+        let response = call(
             &gateway,
             token,
             "PUT tenants/shop/sources/github",
@@ -149,7 +149,7 @@ async fn a_tenant_sets_an_allowlist_through_the_api() {
             expected,
         )
         .await;
-        assert_contains(&answer.to_string(), "allow_from");
+        assert_contains(&response.to_string(), "allow_from");
     }
     let mut event = github("a1", 200);
     event.target = "/in/shop/github".into();

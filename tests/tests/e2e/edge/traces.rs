@@ -36,11 +36,14 @@ async fn serve(site: &AppSite, collector: SocketAddr, variables: &str) -> Gatewa
 
 /// Sends an event with [`FOREIGN`], and returns the id of its own trace.
 async fn send(gateway: &Gateway) -> String {
-    let answer = raw::exchange(gateway.ingress, &delivery(&[("traceparent", FOREIGN)]))
+    let response = raw::exchange(gateway.ingress, &delivery(&[("traceparent", FOREIGN)]))
         .await
         .unwrap();
-    assert_eq!(answer.status, 202);
-    answer.header("hookgate-delivery").unwrap().replace('-', "")
+    assert_eq!(response.status, 202);
+    response
+        .header("hookgate-delivery")
+        .unwrap()
+        .replace('-', "")
 }
 
 /// Waits for the application's first request, and returns its `traceparent`.

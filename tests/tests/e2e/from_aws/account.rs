@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::process::Command;
 
-use crate::world;
+use crate::setup;
 
 pub const OBJECT: &str = "s3://gateways/eu/hookgate.toml";
 
@@ -37,20 +37,22 @@ impl Account {
         let proxy = FaultProxy::start(address, Protocol::Http, Plan::healthy());
         let account = Self {
             proxy: proxy.await.unwrap(),
-            directory: world::directory(),
+            directory: setup::directory(),
             region: "us-east-1",
             address,
             id: Aws::account(),
             _aws: aws,
         };
         fs::create_dir(account.directory.path().join("plugins")).unwrap();
-        account.ask("s3", Method::PUT, "/gateways", None, "").await;
+        account
+            .request("s3", Method::PUT, "/gateways", None, "")
+            .await;
         account
     }
 
     /// Sends a request directly to the emulator, bypassing the proxy. The emulator reads the account and the service
     /// from the signature but does not verify it.
-    async fn ask(
+    async fn request(
         &self,
         service: &str,
         method: Method,
@@ -83,17 +85,20 @@ impl Account {
 
     /// Uploads the configuration object and returns its ETag.
     pub async fn upload(&self, text: &str) -> String {
-        let headers = self.ask("s3", Method::PUT, &OBJECT[4..], None, text).await;
+        let headers = self
+            .request("s3", Method::PUT, &OBJECT[4..], None, text)
+            .await;
         headers["etag"].to_str().unwrap().to_owned()
     }
 
     pub async fn delete_object(&self) {
-        self.ask("s3", Method::DELETE, &OBJECT[4..], None, "").await;
+        self.request("s3", Method::DELETE, &OBJECT[4..], None, "")
+            .await;
     }
 
     pub async fn secrets_manager(&self, operation: &str, input: Value) {
         let (target, body) = (format!("secretsmanager.{operation}"), input.to_string());
-        self.ask("secretsmanager", Method::POST, "/", Some(&target), &body)
+        self.request("secretsmanager", Method::POST, "/", Some(&target), &body)
             .await;
     }
 
@@ -101,7 +106,7 @@ impl Account {
         let input =
             json!({ "Name": name, "Value": value, "Type": "SecureString", "Overwrite": true });
         let (target, body) = (Some("AmazonSSM.PutParameter"), input.to_string());
-        self.ask("ssm", Method::POST, "/", target, &body).await;
+        self.request("ssm", Method::POST, "/", target, &body).await;
     }
 
     /// Returns a `hookgate` command that uses the configuration in S3.
@@ -149,14 +154,17 @@ impl Account {
 
     /// Waits until both the log and the `/readyz` field `field` contain `text`. Returns whether the gateway is ready at
     /// that point.
-    pub async fn tells(&self, gateway: &Gateway, field: &str, text: &str) -> bool {
-        let is_told = async || gateway.readiness().await[field].to_string().contains(text);
-        until(text, async || is_told().await && self.log().contains(text)).await;
-        let says = gateway.readiness().await;
+    pub async fn reports(&self, gateway: &Gateway, field: &str, text: &str) -> bool {
+        let is_reported = async || gateway.readiness().await[field].to_string().contains(text);
+        until(text, async || {
+            is_reported().await && self.log().contains(text)
+        })
+        .await;
+        let readiness = gateway.readiness().await;
         assert!(
-            !format!("{says}{}", self.log()).contains("hush"),
+            !format!("{readiness}{}", self.log()).contains("hush"),
             "a secret is told"
         );
-        says["ready"] == true
+        readiness["ready"] == true
     }
 }

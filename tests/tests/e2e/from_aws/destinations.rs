@@ -16,7 +16,7 @@ fn destination(server: &MockServer, table: &str, parameter: &str) -> String {
 }
 
 /// Sends events until one reaches the server with this value of the secret header.
-async fn comes_to_send(gateway: &Gateway, tenant: usize, server: &MockServer, value: &str) {
+async fn until_sends(gateway: &Gateway, tenant: usize, server: &MockServer, value: &str) {
     until(value, async || {
         assert_eq!(status(gateway, tenant, OLD).await, 202);
         server
@@ -41,25 +41,25 @@ async fn a_rotated_secret_reaches_its_destination_even_if_another_is_unusable() 
     aws.put_parameter("/b", "hush-b1").await;
     aws.upload(&text).await;
     let gateway = aws.serve().await;
-    comes_to_send(&gateway, 0, &server, "hush-a1").await;
+    until_sends(&gateway, 0, &server, "hush-a1").await;
 
     aws.put_parameter("/b", "hush\nb2").await;
-    aws.tells(
+    aws.reports(
         &gateway,
         "troubles",
         "a destination cannot use its new secret",
     )
     .await;
     aws.put_parameter("/a", "hush-a2").await;
-    comes_to_send(&gateway, 0, &server, "hush-a2").await;
-    comes_to_send(&gateway, 1, &server, "hush-b1").await;
+    until_sends(&gateway, 0, &server, "hush-a2").await;
+    until_sends(&gateway, 1, &server, "hush-b1").await;
     aws.put_parameter("/b", "hush-b3").await;
-    comes_to_send(&gateway, 1, &server, "hush-b3").await;
+    until_sends(&gateway, 1, &server, "hush-b3").await;
     recovers(&gateway).await;
 
     aws.upload(&sources).await;
     assert!(
-        aws.tells(&gateway, "refused_change", "no routes any more")
+        aws.reports(&gateway, "refused_change", "no routes any more")
             .await
     );
 }
@@ -87,7 +87,7 @@ async fn hookgate_worker_applies_a_rotated_secret_while_its_file_has_an_error() 
     let mut command = worker::command(directory);
     aws.use_emulator(command.arg("run"));
     let worker = Worker::spawn(command, directory).await.unwrap();
-    comes_to_send(&gateway, 0, &server, "hush-a1").await;
+    until_sends(&gateway, 0, &server, "hush-a1").await;
 
     fs::write(directory.join("worker.toml"), text + "no TOML").unwrap();
     worker.signal(Signal::HUP).unwrap();
@@ -97,7 +97,7 @@ async fn hookgate_worker_applies_a_rotated_secret_while_its_file_has_an_error() 
     })
     .await;
     aws.put_parameter("/a", "hush-a2").await;
-    comes_to_send(&gateway, 0, &server, "hush-a2").await;
+    until_sends(&gateway, 0, &server, "hush-a2").await;
     assert!(!log().contains("hush"));
 }
 

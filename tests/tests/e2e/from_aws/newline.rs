@@ -54,7 +54,7 @@ async fn the_worker_ignores_the_newline_of_a_variable_except_in_an_access_key() 
         .env("ACCESS", format!("{OLD}\n"))
         .env("TOKEN", format!("{OLD}\n"))
         .env("SIGNING", "whsec_MDEyMzQ1Njc4OWFiY2RlZg==\n");
-    let said = cli::expect(&mut command, 0).await.text();
-    assert_eq!(said.matches("looks wrong").count(), 1, "{said}");
-    assert_contains(&said, "env:ACCESS looks wrong");
+    let output = cli::expect(&mut command, 0).await.text();
+    assert_eq!(output.matches("looks wrong").count(), 1, "{output}");
+    assert_contains(&output, "env:ACCESS looks wrong");
 }

@@ -7,11 +7,11 @@ use hookgate_tests::gateway::Gateway;
 use rustix::process::Signal;
 
 use super::account::Account;
-use super::{NEW, OLD, comes_to_take, config, recovers, status};
+use super::{NEW, OLD, config, recovers, status, until_accepts};
 
 /// Like [`config`], with polling and refreshing disabled.
-fn unpolled(places: &[&str]) -> String {
-    config(places).replace("100ms", "0s")
+fn unpolled(references: &[&str]) -> String {
+    config(references).replace("100ms", "0s")
 }
 
 #[tokio::test]
@@ -34,7 +34,7 @@ async fn a_start_with_the_last_good_copy_uses_no_secret_from_the_rejected_region
     let gateway = aws.serve().await;
     aws.logs("starting with the last good copy").await;
     assert_ne!(status(&gateway, 0, NEW).await, 202);
-    comes_to_take(&gateway, 0, OLD).await;
+    until_accepts(&gateway, 0, OLD).await;
 }
 
 #[tokio::test]
@@ -42,8 +42,8 @@ async fn a_secret_file_that_is_rotated_at_a_hangup_is_logged() {
     let aws = Account::new().await;
     let file = aws.directory.path().join("key");
     fs::write(&file, OLD).unwrap();
-    let place = format!("file:{}", file.display());
-    aws.upload(&unpolled(&[place.as_str()])).await;
+    let reference = format!("file:{}", file.display());
+    aws.upload(&unpolled(&[reference.as_str()])).await;
     let gateway = aws.serve().await;
     assert_eq!(status(&gateway, 0, OLD).await, 202);
     fs::write(&file, NEW).unwrap();
@@ -61,7 +61,7 @@ async fn the_last_good_copy_is_written_again_although_nothing_is_polled() {
     let mut command = aws.command("serve");
     command.env("HOOKGATE_CONFIG_CACHE", "file/copies");
     let gateway = Gateway::launch(command, aws.directory.path()).await;
-    aws.tells(&gateway, "troubles", "set HOOKGATE_CONFIG_CACHE")
+    aws.reports(&gateway, "troubles", "set HOOKGATE_CONFIG_CACHE")
         .await;
     fs::remove_file(&in_the_way).unwrap();
     recovers(&gateway).await;

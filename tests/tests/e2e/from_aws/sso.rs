@@ -29,11 +29,14 @@ async fn a_profile_with_sso_provides_credentials_after_a_login() {
             .env("AWS_PROFILE", "work")
             .env("HOME", home);
         let output = command.output().await.unwrap();
-        let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-        (output.status.code(), said)
+        let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        (output.status.code(), printed)
     };
-    let (code, said) = check().await;
-    assert!(code == Some(78) && said.contains("aws sso login"), "{said}");
+    let (code, printed) = check().await;
+    assert!(
+        code == Some(78) && printed.contains("aws sso login"),
+        "{printed}"
+    );
 
     let token = json!({ "accessToken": "token", "expiresAt": "2100-01-01T00:00:00Z" });
     fs::write(home.join(TOKEN_FILE), token.to_string()).unwrap();
@@ -44,11 +47,12 @@ async fn a_profile_with_sso_provides_credentials_after_a_login() {
         "expiration": 4_102_444_800_000_u64,
     } })
     .to_string();
-    let answer = format!(
+    let response = format!(
         "HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{role}",
         role.len()
     );
-    aws.proxy.set(Plan::script([Fault::Answer(answer.into())]));
-    let (code, said) = check().await;
-    assert_eq!(code, Some(0), "{said}");
+    aws.proxy
+        .set(Plan::script([Fault::Answer(response.into())]));
+    let (code, printed) = check().await;
+    assert_eq!(code, Some(0), "{printed}");
 }

@@ -104,8 +104,8 @@ async fn with_other_consumers_only_a_fetched_body_is_removed_early() {
         let gateway = site.serve().await;
         accept(&gateway, &github("dropped", 50_000)).await;
         accept(&gateway, &large_event("a1")).await;
-        site.holds("large/acme/events", 0).await;
-        site.holds("large/acme/github", count).await;
+        site.until_objects("large/acme/events", 0).await;
+        site.until_objects("large/acme/github", count).await;
     };
     tokio::join!(remaining("", 0), remaining(LISTEN, 1));
 }

@@ -15,7 +15,7 @@ async fn the_history_exports_and_replays_a_body_whose_object_has_expired() {
         .await;
     let encoded = data_encoding::BASE64.encode(&request.body);
     site.prints("history export --tenant acme", &encoded).await;
-    site.holds("large", 0).await;
+    site.until_objects("large", 0).await;
     site.run("history replay --all").await;
     site.receives(&request, 2).await;
 }

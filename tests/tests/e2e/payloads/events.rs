@@ -46,10 +46,10 @@ pub fn github(id: &str, length: usize) -> Signed {
 pub async fn status(gateway: &Gateway, request: &Signed) -> Option<u16> {
     let mut connection = Connection::to(gateway.ingress);
     // The gateway verifies a large body at a low priority, so the other tests can delay it for minutes.
-    let answer = timeout(3 * PATIENCE, connection.deliver(request))
+    let response = timeout(3 * PATIENCE, connection.deliver(request))
         .await
         .unwrap();
-    Some(answer.ok()?.status)
+    Some(response.ok()?.status)
 }
 
 /// Sends an event once, and expects 202.
@@ -73,8 +73,8 @@ pub async fn send_until_killed(
     for n in 0..20 {
         let id = format!("{key}{n}");
         let Some(code) = status(&gateway, &build(&id)).await else {
-            let ended = timeout(PATIENCE, gateway.ended()).await.unwrap();
-            assert_eq!(ended.unwrap().signal(), Some(9));
+            let exit = timeout(PATIENCE, gateway.wait()).await.unwrap();
+            assert_eq!(exit.unwrap().signal(), Some(9));
             return (accepted, id);
         };
         assert_eq!(code, 202, "{id}");

@@ -8,7 +8,7 @@ use super::*;
 use crate::tmpfs::Tmpfs;
 
 fn closed_endpoint() -> String {
-    format!("http://127.0.0.1:{}", world::port())
+    format!("http://127.0.0.1:{}", setup::port())
 }
 
 #[tokio::test]
@@ -43,7 +43,7 @@ async fn an_event_that_cannot_be_spilled_gets_503() {
 }
 
 #[tokio::test]
-async fn a_full_directory_gives_503_until_it_has_room() {
+async fn a_full_directory_gives_503_until_it_has_space() {
     let site = AppSite::new(&[DIRECTORY, SMALL_QUEUE, SPILL, DELIVER]).await;
     let Some(disk) = Tmpfs::mount(site.path().join("payloads"), 32).await else {
         return eprintln!("a full disk is not tested, since mounting is not permitted");
@@ -51,7 +51,7 @@ async fn a_full_directory_gives_503_until_it_has_room() {
     let (gateway, request) = (site.serve().await, large_event("a1"));
     assert_eq!(status(&gateway, &request).await, Some(503));
     assert!(site.objects("large").is_empty());
-    site.holds("tmp", 0).await;
+    site.until_objects("tmp", 0).await;
     assert!(disk.grow().await);
     accept(&gateway, &request).await;
     site.receives(&request, 1).await;

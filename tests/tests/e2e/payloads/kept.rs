@@ -16,7 +16,7 @@ pub(super) async fn with_parked_event() -> (AppSite, Gateway) {
     accept(&gateway, &large_event("a1")).await;
     site.prints("parked list", "422 Unprocessable").await;
     gateway.until_dequeued().await;
-    site.holds("kept", 1).await;
+    site.until_objects("kept", 1).await;
     site.respond_with(200);
     (site, gateway)
 }
@@ -32,7 +32,7 @@ async fn a_backlog_entry_outlives_the_large_object() {
     site.expire_large_objects();
     site.run("destinations resume acme/app").await;
     site.receives(&large_event("a1"), 1).await;
-    site.holds("kept", 0).await;
+    site.until_objects("kept", 0).await;
 }
 
 #[tokio::test]
@@ -47,7 +47,7 @@ async fn parked_events_outlive_their_large_objects() {
     site.run("parked replay --all").await;
     site.receives(&large_event("a1"), 2).await;
     site.receives(&large_event("a2"), 1).await;
-    site.holds("kept", 0).await;
+    site.until_objects("kept", 0).await;
 }
 
 #[tokio::test]
@@ -55,7 +55,7 @@ async fn dropping_or_skipping_a_parked_event_deletes_its_copy() {
     for command in ["parked drop --all", "parked skip --key acme.events.a"] {
         let (site, _gateway) = with_parked_event().await;
         site.run(command).await;
-        site.holds("kept", 0).await;
+        site.until_objects("kept", 0).await;
     }
 }
 
@@ -76,10 +76,10 @@ async fn a_worker_without_the_store_does_not_share_a_copy_between_backlogs() {
     site.run("destinations pause acme/other").await;
     let _replay = site.command("parked replay --all").spawn().unwrap();
     site.receives(&large_event("a1"), 1).await;
-    site.holds("kept", 1).await;
+    site.until_objects("kept", 1).await;
     site.run("destinations resume acme/other").await;
     site.receives(&large_event("a1"), 2).await;
-    site.holds("kept", 0).await;
+    site.until_objects("kept", 0).await;
 }
 
 #[tokio::test]
@@ -95,8 +95,8 @@ async fn the_api_reports_the_size_of_a_parked_large_body() {
         &[("Authorization", &format!("Bearer {key}"))],
         b"",
     );
-    let answer = raw::exchange(gateway.api.unwrap(), &request).await.unwrap();
-    let page: serde_json::Value = serde_json::from_slice(answer.body.as_ref()).unwrap();
+    let response = raw::exchange(gateway.api.unwrap(), &request).await.unwrap();
+    let page: serde_json::Value = serde_json::from_slice(response.body.as_ref()).unwrap();
     assert_eq!(
         page["items"][0]["events"][0]["large_body_bytes"], 50_002,
         "{page}"

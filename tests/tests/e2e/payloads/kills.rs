@@ -9,10 +9,10 @@ use super::*;
 
 #[tokio::test]
 async fn a_kill_during_an_upload_leaves_no_claim_and_no_partial_object() {
-    for place in ["before-rename", "after-upload"] {
+    for point in ["before-rename", "after-upload"] {
         let site = AppSite::new(&[DIRECTORY, SMALL_QUEUE]).await;
-        let doomed = site.serve_with(&format!("{place}=2*off->return")).await;
-        let (mut ids, unanswered) = send_until_killed(doomed, 'a', large_event).await;
+        let victim = site.serve_with(&format!("{point}=2*off->return")).await;
+        let (mut ids, unanswered) = send_until_killed(victim, 'a', large_event).await;
         site.configure(&[DIRECTORY, SMALL_QUEUE, DELIVER]);
         let _retained = site.retain_large_objects();
         let gateway = site.serve().await;
@@ -21,25 +21,25 @@ async fn a_kill_during_an_upload_leaves_no_claim_and_no_partial_object() {
         for id in &ids {
             site.receives(&large_event(id), 1).await;
         }
-        assert_eq!(site.objects("large").len(), ids.len(), "{place}");
+        assert_eq!(site.objects("large").len(), ids.len(), "{point}");
     }
 }
 
 #[tokio::test]
 async fn a_kill_while_spilling_loses_no_accepted_event() {
-    for (place, is_written) in [
+    for (point, is_written) in [
         ("before-spill", false),
         ("before-rename", false),
         ("after-spill", true),
     ] {
         let site = AppSite::new(&[DIRECTORY, SPILL, RATE_LIMIT]).await;
-        let doomed = site.serve_with(&format!("{place}=2*off->return")).await;
-        let (mut ids, unanswered) = send_until_killed(doomed, 'a', small_event).await;
+        let victim = site.serve_with(&format!("{point}=2*off->return")).await;
+        let (mut ids, unanswered) = send_until_killed(victim, 'a', small_event).await;
         ids.extend(is_written.then_some(unanswered));
         site.configure(&[DIRECTORY, SPILL]);
         let gateway = site.serve().await;
-        site.holds("spill", 0).await;
-        assert_eq!(queued(&gateway).await, ids, "{place}");
+        site.until_objects("spill", 0).await;
+        assert_eq!(queued(&gateway).await, ids, "{point}");
     }
 }
 
@@ -48,12 +48,12 @@ async fn a_kill_while_draining_neither_loses_nor_repeats_an_event() {
     let (site, gateway) = with_spilled(DIRECTORY, &["a1", "a2"]).await;
     gateway.kill().await.unwrap();
     site.configure(&[DIRECTORY, SPILL]);
-    for place in ["before-unspill", "after-unspill"] {
-        site.killed_at(place).await;
-        assert_eq!(site.objects("spill").len(), 2, "{place}");
+    for point in ["before-unspill", "after-unspill"] {
+        site.killed_at(point).await;
+        assert_eq!(site.objects("spill").len(), 2, "{point}");
     }
     let gateway = site.serve().await;
-    site.holds("spill", 0).await;
+    site.until_objects("spill", 0).await;
     assert_eq!(queued(&gateway).await, ["a0", "a1", "a2"]);
 }
 
@@ -76,11 +76,11 @@ async fn a_kill_between_the_copy_and_its_record_leaves_the_event_in_the_queue() 
 async fn a_kill_before_a_copy_is_deleted_does_not_repeat_the_event() {
     let (site, gateway) = with_parked_event().await;
     gateway.terminate().await.unwrap();
-    let mut doomed = site.serve_with("before-unkeep=return").await;
+    let mut victim = site.serve_with("before-unkeep=return").await;
     // The command fails if the gateway is killed while the command waits for the result.
     site.try_run("parked replay --all").await;
-    let ended = tokio::time::timeout(DEADLINE, doomed.ended()).await;
-    assert!(!ended.unwrap().unwrap().success());
+    let exit = tokio::time::timeout(DEADLINE, victim.wait()).await;
+    assert!(!exit.unwrap().unwrap().success());
     assert_eq!(site.objects("kept").len(), 1);
 
     let gateway = site.serve().await;

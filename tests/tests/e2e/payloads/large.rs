@@ -5,7 +5,7 @@ use hookgate_tests::worker::Worker;
 use super::backends::{in_s3, in_sqs, output_of, python, shared_s3};
 use super::site::ENVIRONMENT;
 use super::*;
-use crate::remote::site::stand_in;
+use crate::remote::site::emulator;
 
 const GITHUB_MAXIMUM: usize = 25_000_000;
 
@@ -41,7 +41,7 @@ async fn a_2_mb_delivery_on_sqs_and_s3_reaches_the_extended_client_and_the_appli
 }
 
 async fn deliver_through_sqs_and_s3(name: &str, length: usize) {
-    let (sqs, queue) = in_sqs(stand_in(), name).await;
+    let (sqs, queue) = in_sqs(emulator(), name).await;
     let s3 = in_s3(&shared_s3(), name);
     let site = AppSite::new(&[&sqs, &s3]).await;
     let (gateway, request) = (site.serve().await, github("a1", length));

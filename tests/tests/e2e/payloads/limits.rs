@@ -26,8 +26,8 @@ async fn each_source_has_its_own_max_body() {
             "POST /in/acme/{source} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\
              Expect: 100-continue\r\nContent-Length: {length}\r\n\r\n"
         );
-        let answer = raw::exchange(gateway.ingress, head.as_bytes()).await;
-        assert_eq!(answer.unwrap().status, 413, "{source}");
+        let response = raw::exchange(gateway.ingress, head.as_bytes()).await;
+        assert_eq!(response.unwrap().status, 413, "{source}");
     }
 }
 
@@ -57,7 +57,7 @@ async fn a_burst_of_twice_the_memory_budget_is_accepted_within_the_budget() {
         peak = peak.max(gateway.memory().unwrap());
     }
     assert!(peak - before < 32 * MIB, "from {before} to {peak} bytes");
-    site.holds("spill", 0).await;
+    site.until_objects("spill", 0).await;
     assert_eq!(queued(&gateway).await.len(), 34);
 }
 
@@ -89,7 +89,7 @@ async fn large_bodies_on_one_http2_connection_wait_for_memory_together() {
 }
 
 #[tokio::test]
-async fn a_destination_that_hangs_holds_only_half_of_the_workers_memory() {
+async fn a_hanging_destination_uses_only_half_of_the_workers_memory() {
     let hanging = MockServer::start(|_| None).await.unwrap();
     let settings = DELIVER.replace(
         "{ to =",

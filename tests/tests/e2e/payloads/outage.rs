@@ -54,9 +54,9 @@ impl Deployment {
 
     /// Waits for the spill to drain. The queue must then hold each of these events once, in order within its key.
     async fn drains(&self, expected: &[String]) {
-        self.site.holds("spill", 0).await;
+        self.site.until_objects("spill", 0).await;
         assert_eq!(by_key(self.queue.drain().await), expected);
-        world::tell_tally([expected.len(), 0, 0]);
+        setup::report_totals([expected.len(), 0, 0]);
     }
 }
 
@@ -102,23 +102,23 @@ async fn every_event_of_an_outage_is_accepted_and_two_gateways_drain_it_once() {
 async fn kills_during_and_after_an_outage_lose_no_accepted_event() {
     let deployment = Deployment::start().await;
     let mut senders = Vec::new();
-    for (key, place) in [
+    for (key, point) in [
         ('a', "before-spill"),
         ('b', "before-rename"),
         ('c', "after-spill"),
     ] {
-        let doomed = deployment.serve(&format!("{place}=4*off->return")).await;
+        let victim = deployment.serve(&format!("{point}=4*off->return")).await;
         senders.push(async move {
-            let (mut ids, unanswered) = send_until_killed(doomed, key, small_event).await;
-            ids.extend((place == "after-spill").then_some(unanswered));
+            let (mut ids, unanswered) = send_until_killed(victim, key, small_event).await;
+            ids.extend((point == "after-spill").then_some(unanswered));
             ids
         });
     }
     deployment.signal(Signal::STOP);
     let written = join_all(senders).await.concat();
     deployment.signal(Signal::CONT);
-    for place in ["before-unspill", "after-unspill"] {
-        deployment.site.killed_at(place).await;
+    for point in ["before-unspill", "after-unspill"] {
+        deployment.site.killed_at(point).await;
     }
     let _gateway = deployment.serve("").await;
     deployment.drains(&written).await;

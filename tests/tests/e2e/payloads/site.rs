@@ -19,7 +19,7 @@ use tempfile::TempDir;
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use crate::world::{self, PLUGIN_CACHE};
+use crate::setup::{self, PLUGIN_CACHE};
 
 pub const SECRET: &str = "a secret of the provider";
 
@@ -63,18 +63,18 @@ impl AppSite {
     pub async fn new(settings: &[&str]) -> Self {
         let (application, response) = MockServer::switchable(200).await;
         let site = Self {
-            site: Site::for_gateway(world::directory(), &ENVIRONMENT),
+            site: Site::for_gateway(setup::directory(), &ENVIRONMENT),
             application,
             response,
         };
-        world::configure(site.path(), "").unwrap();
+        setup::configure(site.path(), "").unwrap();
         site.configure(settings);
         site
     }
 
     /// Replaces the settings for the next start. The listeners get new ports.
     pub fn configure(&self, settings: &[&str]) {
-        let [admin, queue] = [world::port(), world::port()].map(|port| format!("127.0.0.1:{port}"));
+        let [admin, queue] = [setup::port(), setup::port()].map(|port| format!("127.0.0.1:{port}"));
         let settings = settings
             .join("\n")
             .replace("@QUEUE@", &queue)
@@ -113,14 +113,14 @@ impl AppSite {
     }
 
     /// Runs a gateway until it is killed at a fail point, which may happen before it is ready.
-    pub async fn killed_at(&self, place: &str) {
+    pub async fn killed_at(&self, point: &str) {
         let mut command = self.command("serve");
-        command.env("FAILPOINTS", format!("{place}=return"));
+        command.env("FAILPOINTS", format!("{point}=return"));
         let output = timeout(PATIENCE, command.output())
             .await
-            .expect(place)
+            .expect(point)
             .unwrap();
-        assert_eq!(output.status.signal(), Some(9), "{place}: {output:?}");
+        assert_eq!(output.status.signal(), Some(9), "{point}: {output:?}");
     }
 
     /// Runs a `hookgate` command. Returns whether it succeeded, and all that it printed.
@@ -138,8 +138,8 @@ impl AppSite {
 
     /// Repeats a command until its output contains `part`.
     pub async fn prints(&self, arguments: &str, part: &str) {
-        let what = format!("`{arguments}` prints {part:.80}");
-        until(&what, async || {
+        let description = format!("`{arguments}` prints {part:.80}");
+        until(&description, async || {
             self.try_run(arguments).await.1.contains(part)
         })
         .await;
@@ -164,9 +164,12 @@ impl AppSite {
     }
 
     /// Waits until an area of the payload directory has `count` files.
-    pub async fn holds(&self, area: &str, count: usize) {
-        let what = format!("{area}/ has {count} objects");
-        until_within(PATIENCE, &what, async || self.objects(area).len() == count).await;
+    pub async fn until_objects(&self, area: &str, count: usize) {
+        let description = format!("{area}/ has {count} objects");
+        until_within(PATIENCE, &description, async || {
+            self.objects(area).len() == count
+        })
+        .await;
     }
 
     /// Prevents the early removal of the objects in `large/`, as a backup would.

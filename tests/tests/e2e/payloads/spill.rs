@@ -59,7 +59,7 @@ async fn a_deep_queue_spills_github_by_default_and_rejects_other_sources() {
 
     let queue = embedded_queue(&gateway);
     let consumed = queue.drain().await.len();
-    site.holds("spill", 0).await;
+    site.until_objects("spill", 0).await;
     assert_eq!(consumed + queue.drain().await.len(), depth + 1);
 }
 
@@ -126,7 +126,7 @@ async fn the_events_of_a_removed_source_are_still_drained() {
     let config = fs::read_to_string(&file).unwrap();
     fs::write(file, config.replace("sources.events", "sources.other")).unwrap();
     let gateway = site.serve().await;
-    site.holds("spill", 0).await;
+    site.until_objects("spill", 0).await;
     assert_eq!(queued(&gateway).await, ["a0", "a1", "a2"]);
 }
 

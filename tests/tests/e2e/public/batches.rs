@@ -47,11 +47,11 @@ async fn a_new_event_in_a_batch_after_a_known_one_is_in_the_queue() {
     let gateway = site.serve().await;
     let batches: [&[&str]; 4] = [&["A"], &["A", "B"], &["C", "D"], &["C"]];
     for ids in batches {
-        assert!(gateway.send(&line(ids)).await.is_promise(), "{ids:?}");
+        assert!(gateway.send(&line(ids)).await.is_success(), "{ids:?}");
     }
     for ids in [&["EV1"][..], &["EV1", "EV2"]] {
-        let answer = gateway.send(&gocardless(ids)).await;
-        assert!(answer.is_promise(), "{ids:?}");
+        let response = gateway.send(&gocardless(ids)).await;
+        assert!(response.is_success(), "{ids:?}");
     }
     for (source, event) in [
         ("line", r#""webhookEventId":"B""#),
@@ -79,9 +79,9 @@ async fn batches_of_ten_thousand_that_differ_in_the_last_item_are_both_in_the_qu
     };
     let mut statuses = Vec::new();
     for last in ["A", "B", "A"] {
-        let answer = gateway.send(&batch(last)).await;
-        assert!(answer.is_promise(), "{answer:?}");
-        statuses.push(answer.duplicate);
+        let response = gateway.send(&batch(last)).await;
+        assert!(response.is_success(), "{response:?}");
+        statuses.push(response.duplicate);
     }
     assert_eq!(statuses, [false, false, true]);
     assert_eq!(messages(&gateway, "gocardless").await.len(), 2);
@@ -127,8 +127,8 @@ async fn events_of_hubspot_with_one_event_id_are_both_in_the_queue() {
         &[contact(100, 1, "a")],
         &hundred,
     ] {
-        let answer = gateway.send(&hubspot(URL, events)).await;
-        assert!(answer.is_promise(), "{answer:?}");
+        let response = gateway.send(&hubspot(URL, events)).await;
+        assert!(response.is_success(), "{response:?}");
     }
     let found: Vec<_> = messages(&gateway, "hubspot")
         .await
@@ -136,8 +136,8 @@ async fn events_of_hubspot_with_one_event_id_are_both_in_the_queue() {
         .map(body)
         .collect();
     let has = |event: &str| {
-        let holds = |body: &&Vec<u8>| String::from_utf8_lossy(body).contains(event);
-        found.iter().filter(holds).count()
+        let condition = |body: &&Vec<u8>| String::from_utf8_lossy(body).contains(event);
+        found.iter().filter(condition).count()
     };
     // A retry's different `attemptNumber` may produce an extra message, but must never cause one to be lost.
     assert!((1..=2).contains(&has(r#""propertyName":"a""#)), "{found:?}");
@@ -186,8 +186,8 @@ async fn events_that_share_an_object_are_each_in_the_queue() {
         let pieces = [at.as_bytes(), b".", body.as_bytes()];
         let header = format!("t={at},v1={}", hmac_sha256_hex(KEY, &pieces));
         let headers = [("Calendly-Webhook-Signature", &*header)];
-        let answer = gateway.send(&post("calendly", &headers, &body)).await;
-        assert_eq!(answer.status, 202, "{invitee}");
+        let response = gateway.send(&post("calendly", &headers, &body)).await;
+        assert_eq!(response.status, 202, "{invitee}");
     }
     assert_eq!(messages(&gateway, "calendly").await.len(), 2);
     gateway.terminate().await.unwrap();

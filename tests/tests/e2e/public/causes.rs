@@ -14,7 +14,7 @@ use hookgate_tests::site::Site;
 use ring::hmac;
 
 use super::{JSON, KEY, context, github, messages, post, site};
-use crate::world;
+use crate::setup;
 
 const FORM: (&str, &str) = ("Content-Type", "application/x-www-form-urlencoded");
 const BODY: &str = r#"{"id":"e1","event_id":"e1","action":{"id":"a1"}}"#;
@@ -28,12 +28,12 @@ fn sources(all: &[(&str, &str, &str)]) -> Site {
 }
 
 /// Reads the log lines about rejected deliveries from a site's log, in order.
-pub(super) struct Refusals<'a> {
+pub(super) struct RejectionLog<'a> {
     site: &'a Site,
     seen: usize,
 }
 
-impl<'a> Refusals<'a> {
+impl<'a> RejectionLog<'a> {
     pub(super) fn of(site: &'a Site) -> Self {
         Self { site, seen: 0 }
     }
@@ -47,9 +47,9 @@ impl<'a> Refusals<'a> {
             let whole = log
                 .split_inclusive('\n')
                 .filter(|line| line.ends_with('\n'));
-            let is_refusal =
+            let is_rejection =
                 |line: &&str| line.contains(": rejected ") || line.contains(" refused ");
-            whole.filter(is_refusal).nth(seen).map(str::to_owned)
+            whole.filter(is_rejection).nth(seen).map(str::to_owned)
         };
         until("a refusal's line", async || line().is_some()).await;
         self.seen += 1;
@@ -92,7 +92,7 @@ fn signing(plugin: &str, url: &str, to: &str) -> Signed {
 
 /// From anymail/django-anymail#48 and Twilio's page on connection overrides.
 #[tokio::test]
-async fn a_public_url_is_used_as_the_provider_was_told_it() {
+async fn a_public_url_is_used_exactly_as_configured() {
     // Each case has the suffix of the configured `public_url`, of the URL that the provider signs, and of the request
     // target that arrives.
     let ends = [
@@ -108,24 +108,24 @@ async fn a_public_url_is_used_as_the_provider_was_told_it() {
         ("#rc=3&rp=all", "?step=2", "?step=2"),
     ];
     // Twilio never retries, so `check` expects a payload store.
-    let mut site = Site::new(&format!("payloads = {{}}\n{}", world::head()));
+    let mut site = Site::new(&format!("payloads = {{}}\n{}", setup::head()));
     let mut deliveries = Vec::new();
     for plugin in ["square", "twilio", "mandrill", "trello"] {
-        for (number, (told, called, came)) in ends.iter().enumerate() {
+        for (number, (reported, called, result)) in ends.iter().enumerate() {
             let name = format!("{plugin}-{number}");
             let url = format!("https://hooks.example.test/in/acme/{name}");
             let (secret, line) = (
                 [("secret", KEY.as_bytes())],
-                format!("public_url = \"{url}{told}\""),
+                format!("public_url = \"{url}{reported}\""),
             );
             site = site.source(&name, plugin, &secret, &line);
-            deliveries.push(signing(plugin, &(url + called), &(name + came)));
+            deliveries.push(signing(plugin, &(url + called), &(name + result)));
         }
     }
-    let (is_good, said) = site.check().await;
-    assert!(is_good && !said.contains("warning"), "{said}");
+    let (is_good, output) = site.check().await;
+    assert!(is_good && !output.contains("warning"), "{output}");
     assert_contains(
-        &said,
+        &output,
         "note: tenants.acme.sources.twilio-7.public_url: providers do not send",
     );
     let gateway = site.serve().await;
@@ -136,7 +136,7 @@ async fn a_public_url_is_used_as_the_provider_was_told_it() {
 }
 
 #[tokio::test]
-async fn a_replay_with_the_told_query_in_another_order_is_a_duplicate() {
+async fn a_replay_with_the_configured_query_reordered_is_a_duplicate() {
     let url = "https://h.test/a?b=2&a=1&c=3";
     let site = sources(&[("s", "square", &format!("public_url = \"{url}\""))]);
     let gateway = site.serve().await;
@@ -153,7 +153,7 @@ async fn a_replay_with_the_told_query_in_another_order_is_a_duplicate() {
 
 /// From chobbledotcom/tickets#381 (another scheme, host or path) and hookdeck/webhook-skills#176 (a proxy adds a slash).
 #[tokio::test]
-async fn a_url_that_was_signed_otherwise_is_named_with_the_one_that_fits() {
+async fn a_url_that_was_signed_otherwise_is_named_with_the_one_that_matches() {
     // Each row has the source's URL, the request path after the source's name, the signed URL, and the attempted and
     // matching URLs as they are logged.
     let rows = [
@@ -211,13 +211,13 @@ async fn a_url_that_was_signed_otherwise_is_named_with_the_one_that_fits() {
             cases.push((name, plugin, row));
         }
     }
-    let (gateway, mut refusals) = (site.serve().await, Refusals::of(&site));
-    for (name, plugin, (_, rest, signed, tried, fits)) in cases {
+    let (gateway, mut rejections) = (site.serve().await, RejectionLog::of(&site));
+    for (name, plugin, (_, rest, signed, tried, is_expected)) in cases {
         let delivery = signing(plugin, signed, &format!("{name}{rest}"));
         assert_eq!(gateway.status_of(&delivery).await, 401, "{name}");
-        let line = refusals.next().await;
-        let says = format!("url=\"{tried}\" would_fit=\"with the URL {fits}\"");
-        assert_contains(&line, &says);
+        let line = rejections.next().await;
+        let message = format!("url=\"{tried}\" would_fit=\"with the URL {is_expected}\"");
+        assert_contains(&line, &message);
     }
     let log = site.log();
     assert!(!log.contains("hush"), "{log}");
@@ -228,7 +228,7 @@ async fn a_url_that_was_signed_otherwise_is_named_with_the_one_that_fits() {
 #[tokio::test]
 async fn a_path_that_a_proxy_changed_is_logged_with_the_route_that_it_names() {
     let site = sources(&[("s", "github", "")]);
-    let (gateway, mut refusals) = (site.serve().await, Refusals::of(&site));
+    let (gateway, mut rejections) = (site.serve().await, RejectionLog::of(&site));
     let near = " near=\"/in/acme/s\"";
     for (path, near) in [
         ("/prod/in/acme/s", near),
@@ -237,9 +237,9 @@ async fn a_path_that_a_proxy_changed_is_logged_with_the_route_that_it_names() {
         ("/in/acme/githb", ""),
     ] {
         let request = raw::request("POST", &format!("{path}?key=hush"), &[JSON], b"{}");
-        let answer = raw::exchange(gateway.ingress, &request).await.unwrap();
-        assert_eq!(answer.status, 404);
-        let line = refusals.next().await;
+        let response = raw::exchange(gateway.ingress, &request).await.unwrap();
+        assert_eq!(response.status, 404);
+        let line = rejections.next().await;
         assert!(
             line.ends_with(&format!(" path=\"{path}\"{near}\n")),
             "{line}"
@@ -249,7 +249,7 @@ async fn a_path_that_a_proxy_changed_is_logged_with_the_route_that_it_names() {
 
 /// From slackapi/bolt-python#195: a wrong clock is the last cause that people check.
 #[tokio::test]
-async fn a_clock_that_is_far_off_is_told_by_how_much_and_which_way() {
+async fn clock_skew_is_logged_with_its_size_and_direction() {
     let timed = "options.header = \"X-Sig\"\noptions.timestamp = \"header:X-Time\"\noptions.signed = \"{timestamp}.{body}\"\n";
     let brief = format!("{timed}options.max_age = \"60\"");
     let jwt = "options.token = \"header:X-Sig\"\noptions.algorithms = \"HS256\"";
@@ -259,7 +259,7 @@ async fn a_clock_that_is_far_off_is_told_by_how_much_and_which_way() {
         ("brief", "hmac", &brief),
         ("jwt", "jwt", jwt),
     ]);
-    let (gateway, mut refusals) = (site.serve().await, Refusals::of(&site));
+    let (gateway, mut rejections) = (site.serve().await, RejectionLog::of(&site));
     let now = SystemClock.wall_ms() / 1000;
     let mac = |at: u64| hmac_sha256_hex(KEY, &[format!("{at}.{BODY}").as_bytes()]);
     let stripe = |at| {
@@ -292,7 +292,7 @@ async fn a_clock_that_is_far_off_is_told_by_how_much_and_which_way() {
         post("jwt", &[("X-Sig", &token)], BODY)
     };
     // The logged differences start with `36` as long as the test takes less than 50 s.
-    for (delivery, says) in [
+    for (delivery, message) in [
         (stripe(now + 3650), ["signed 36", " s in the future"]),
         (stripe(now - 3650), ["signed 36", " s ago"]),
         (
@@ -312,18 +312,18 @@ async fn a_clock_that_is_far_off_is_told_by_how_much_and_which_way() {
             ["the token starts 36", " s ahead of the gateway's clock"],
         ),
     ] {
-        assert_eq!(gateway.status_of(&delivery).await, 401, "{says:?}");
-        let line = refusals.next().await;
+        assert_eq!(gateway.status_of(&delivery).await, 401, "{message:?}");
+        let line = rejections.next().await;
         assert!(
-            says.iter().all(|part| line.contains(part)),
-            "{says:?}: {line}"
+            message.iter().all(|part| line.contains(part)),
+            "{message:?}: {line}"
         );
     }
 }
 
 /// From jef/streetmerchant#1059: Docker keeps the quotes of an environment file.
 #[tokio::test]
-async fn an_odd_variable_is_named_by_check_the_start_and_the_refusal() {
+async fn an_odd_variable_is_named_by_check_the_start_and_the_rejection() {
     let rows = [
         ("double", format!("\"{KEY}\""), "the value is in quotes"),
         ("single", format!("'{KEY}'"), "the value is in quotes"),
@@ -351,25 +351,25 @@ async fn an_odd_variable_is_named_by_check_the_start_and_the_refusal() {
     site.rewrite(site.config());
     let environment = rows.each_ref().map(|(name, value, _)| (*name, &**value));
     let mut check = gateway::command(site.path());
-    let said = check
+    let output = check
         .args(["check", "--offline"])
         .envs(environment)
         .output()
         .await;
-    let said = String::from_utf8(said.unwrap().stdout).unwrap();
-    assert!(!said.contains(KEY), "{said}");
+    let output = String::from_utf8(output.unwrap().stdout).unwrap();
+    assert!(!output.contains(KEY), "{output}");
     let gateway = site.path().serve(&environment).await.unwrap();
-    let mut refusals = Refusals::of(&site);
+    let mut rejections = RejectionLog::of(&site);
     for (name, _, odd) in &rows {
-        let says = format!("env:{name} looks wrong: {odd}");
+        let message = format!("env:{name} looks wrong: {odd}");
         let webhook = github(name, KEY, "d", BODY);
         gateway.assert_status(&webhook, 401).await;
-        let (line, log) = (refusals.next().await, site.log());
+        let (line, log) = (rejections.next().await, site.log());
         let at_start = log
             .lines()
             .filter(|line| line.contains("hookgate::cli::serve"));
-        for told in [&said, &at_start.collect(), &line] {
-            assert!(told.contains(&says), "{says}:\n{told}");
+        for reported in [&output, &at_start.collect(), &line] {
+            assert!(reported.contains(&message), "{message}:\n{reported}");
         }
     }
 }
@@ -402,8 +402,8 @@ async fn a_secret_as_supabase_shows_it_verifies_or_is_named() {
     for (name, value, line, ..) in rows {
         site = site.source(name, "supabase", &[("secret", value.as_bytes())], line);
     }
-    let (_, said) = site.check().await;
-    let (gateway, mut refusals) = (site.serve().await, Refusals::of(&site));
+    let (_, output) = site.check().await;
+    let (gateway, mut rejections) = (site.serve().await, RejectionLog::of(&site));
     let at = sign::timestamp();
     let signature = hmac_sha256_base64(KEY.as_bytes(), &[format!("m1.{at}.{BODY}").as_bytes()]);
     let signature = format!("v1,{signature}");
@@ -412,21 +412,21 @@ async fn a_secret_as_supabase_shows_it_verifies_or_is_named() {
         ("webhook-timestamp", &*at),
         ("webhook-signature", &*signature),
     ];
-    for (name, _, _, status, says) in rows {
+    for (name, _, _, status, message) in rows {
         assert_eq!(
             gateway.status_of(&post(name, &headers, BODY)).await,
             status,
             "{name}"
         );
         if status != 202 {
-            let line = refusals.next().await;
+            let line = rejections.next().await;
             assert!(
-                said.contains(says) && line.contains(says),
-                "{says}:\n{said}\n{line}"
+                output.contains(message) && line.contains(message),
+                "{message}:\n{output}\n{line}"
             );
         }
     }
-    let all = said + &site.log();
+    let all = output + &site.log();
     assert!(!all.contains(&shown["v1,whsec_".len()..]), "{all}");
 }
 
@@ -449,25 +449,28 @@ async fn an_hmac_with_md5_is_verified() {
 async fn an_algorithm_that_there_is_not_is_named_before_the_first_delivery() {
     let options = "options.header = \"X-Patreon-Signature\"\noptions.algorithm = \"hmac-md4\"";
     let site = sources(&[("s", "hmac", options)]);
-    let (is_good, said) = site.check().await;
-    assert!(!is_good && said.contains("s.options.algorithm: "), "{said}");
-    let (gateway, mut refusals) = (site.serve().await, Refusals::of(&site));
+    let (is_good, output) = site.check().await;
+    assert!(
+        !is_good && output.contains("s.options.algorithm: "),
+        "{output}"
+    );
+    let (gateway, mut rejections) = (site.serve().await, RejectionLog::of(&site));
     let pledge = post("s", &[("X-Patreon-Signature", &"0".repeat(32))], BODY);
     gateway.assert_status(&pledge, 503).await;
-    let line = refusals.next().await;
+    let line = rejections.next().await;
     assert_contains(&line, "kind=\"source-unavailable\"");
     assert_contains(&line, "options.algorithm");
 }
 
 /// From opensearch-project/notifications#219 and baserow/baserow#351: users can choose a webhook's HTTP method.
 #[tokio::test]
-async fn put_and_patch_are_taken_like_post() {
+async fn put_and_patch_are_accepted_like_post() {
     let site = sources(&[(
         "s",
         "hmac",
         "options.header = \"X-Sig\"\noptions.id = \"json:/id\"",
     )]);
-    let (gateway, mut refusals) = (site.serve().await, Refusals::of(&site));
+    let (gateway, mut rejections) = (site.serve().await, RejectionLog::of(&site));
     for (method, status) in [
         ("POST", 202),
         ("PUT", 202),
@@ -483,8 +486,8 @@ async fn put_and_patch_are_taken_like_post() {
             &[JSON, ("X-Sig", &signature)],
             body.as_bytes(),
         );
-        let answer = raw::exchange(gateway.ingress, &request).await.unwrap();
-        assert_eq!(answer.status, status, "{method}");
+        let response = raw::exchange(gateway.ingress, &request).await.unwrap();
+        assert_eq!(response.status, status, "{method}");
     }
     let queued = messages(&gateway, "s").await;
     let methods: Vec<_> = queued
@@ -495,14 +498,14 @@ async fn put_and_patch_are_taken_like_post() {
         methods,
         [serde_json::Value::Null, "PUT".into(), "PATCH".into()]
     );
-    let line = refusals.next().await;
+    let line = rejections.next().await;
     assert_contains(&line, "refused with 405 method=DELETE");
 }
 
 /// From webhooksite/webhook.site#134: the signature header is dropped or renamed in transit, or belongs to a different
 /// provider.
 #[tokio::test]
-async fn a_missing_header_is_named_beside_those_that_came() {
+async fn a_missing_header_is_named_beside_those_that_arrived() {
     let prefixed = "options.header = \"X-Sig\"\noptions.prefix = \"sha256=\"";
     let webhooks = ("svix", "svix", "key_forms.secret = \"raw\"");
     let site = sources(&[
@@ -510,7 +513,7 @@ async fn a_missing_header_is_named_beside_those_that_came() {
         webhooks,
         ("prefixed", "hmac", prefixed),
     ]);
-    let (gateway, mut refusals) = (site.serve().await, Refusals::of(&site));
+    let (gateway, mut rejections) = (site.serve().await, RejectionLog::of(&site));
     for (source, header, reason, has) in [
         (
             "github",
@@ -539,7 +542,7 @@ async fn a_missing_header_is_named_beside_those_that_came() {
     ] {
         let webhook = post(source, &[(header, "hush")], BODY);
         gateway.assert_status(&webhook, 401).await;
-        let line = refusals.next().await;
+        let line = rejections.next().await;
         assert_contains(&line, reason);
         assert_contains(&line, &format!("has_headers=\"{has}\""));
         assert!(!line.contains("hush"), "{line}");
@@ -549,7 +552,7 @@ async fn a_missing_header_is_named_beside_those_that_came() {
 /// Covers signatures of the right bytes with a different algorithm or encoding, and bodies that were modified in
 /// transit.
 #[tokio::test]
-async fn a_signature_that_nearly_fits_is_told_with_what_it_would() {
+async fn a_nearly_matching_signature_is_logged_with_the_likely_cause() {
     let hex = |of: &str| hmac_sha256_hex(KEY, &[of.as_bytes()]);
     let base64 = hmac_sha256_base64(KEY.as_bytes(), &[BODY.as_bytes()]);
     let (plain, coded) = (r#"{"a":"é/b"}"#, BASE64.encode(BODY.as_bytes()));
@@ -608,18 +611,18 @@ async fn a_signature_that_nearly_fits_is_told_with_what_it_would() {
         .map(|name| (&**name, "hmac", "options.header = \"X-Sig\""))
         .collect();
     let site = sources(&all);
-    let (gateway, mut refusals) = (site.serve().await, Refusals::of(&site));
-    for (name, (signature, body, coding, says)) in names.iter().zip(&rows) {
+    let (gateway, mut rejections) = (site.serve().await, RejectionLog::of(&site));
+    for (name, (signature, body, coding, message)) in names.iter().zip(&rows) {
         let delivery = post(
             name,
             &[("X-Sig", signature), ("Content-Encoding", coding)],
             body,
         );
-        assert_eq!(gateway.status_of(&delivery).await, 401, "{says}");
-        let line = refusals.next().await;
+        assert_eq!(gateway.status_of(&delivery).await, 401, "{message}");
+        let line = rejections.next().await;
         assert!(
-            line.contains(says) && !line.contains(signature),
-            "{says}: {line}"
+            line.contains(message) && !line.contains(signature),
+            "{message}: {line}"
         );
     }
 }

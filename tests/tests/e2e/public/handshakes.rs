@@ -3,13 +3,13 @@
 
 use data_encoding::{BASE64, HEXLOWER};
 use hookgate_tests::poll::until;
-use hookgate_tests::provider::{Answer, Signed};
+use hookgate_tests::provider::{Response, Signed};
 use hookgate_tests::sign;
 use hookgate_tests::sign::{hmac_sha1_base64, hmac_sha256, hmac_sha256_hex};
 use hookgate_tests::site::Site;
 
 use super::{KEY, messages, post, post_hex, site};
-use crate::world;
+use crate::setup;
 
 const FORM: (&str, &str) = ("Content-Type", "application/x-www-form-urlencoded");
 const SECRET: [(&str, &[u8]); 1] = [("secret", KEY.as_bytes())];
@@ -40,18 +40,18 @@ fn unsigned(method: &str, source: &str, body: &str) -> Signed {
 }
 
 /// Formats a response's status and body as they appear in `docs/guides/sources.md`.
-fn shown(answer: &Answer) -> String {
+fn shown(response: &Response) -> String {
     let both = format!(
         "{} {}",
-        answer.status,
-        String::from_utf8_lossy(&answer.body)
+        response.status,
+        String::from_utf8_lossy(&response.body)
     );
     both.trim_end().into()
 }
 
 /// From VivaPayments/API#2329, vercel.com/docs/drains, woocommerce#15642 and runatlantis/atlantis#474.
 #[tokio::test]
-async fn pings_are_answered_as_their_providers_demand_and_queued_never() {
+async fn pings_are_handled_as_their_providers_demand_and_queued_never() {
     let viva = "options = { header = 'X-Sig', probe = 'GET', answer = '{\"Key\":\"k1\"}' }";
     let site = site_of(&[
         ("hmac", viva),
@@ -60,12 +60,12 @@ async fn pings_are_answered_as_their_providers_demand_and_queued_never() {
         ("bitbucket", ""),
     ]);
     let gateway = site.serve().await;
-    let answer = gateway.send(&unsigned("GET", "hmac", "")).await;
-    assert_eq!(shown(&answer), r#"200 {"Key":"k1"}"#);
-    assert_eq!(answer.headers["content-type"], "application/json");
-    let answer = gateway.send(&post("vercel-drains", &[], "[]")).await;
-    assert_eq!(answer.status, 200);
-    assert_eq!(answer.headers["x-vercel-verify"], "code-1");
+    let response = gateway.send(&unsigned("GET", "hmac", "")).await;
+    assert_eq!(shown(&response), r#"200 {"Key":"k1"}"#);
+    assert_eq!(response.headers["content-type"], "application/json");
+    let response = gateway.send(&post("vercel-drains", &[], "[]")).await;
+    assert_eq!(response.status, 200);
+    assert_eq!(response.headers["x-vercel-verify"], "code-1");
     let bitbucket = |key| post("bitbucket", &[("X-Event-Key", key)], r#"{"test":true}"#);
     for (request, status) in [
         (
@@ -109,7 +109,7 @@ async fn intercom_tries_by_head_and_then_pings_without_an_id() {
 
 /// From slackapi/bolt-js#614 and #2899.
 #[tokio::test]
-async fn the_ssl_check_of_slack_is_answered_and_lets_no_command_through() {
+async fn the_ssl_check_of_slack_is_handled_and_lets_no_command_through() {
     let site = site_of(&[("slack", "")]);
     let gateway = site.serve().await;
     let (at, command) = (
@@ -127,16 +127,16 @@ async fn the_ssl_check_of_slack_is_answered_and_lets_no_command_through() {
         (&[FORM], command, (401, 0)),
         (&signed, command, (200, 1)),
     ] {
-        let answer = gateway
+        let response = gateway
             .send(&Signed::post("acme/slack", headers, body))
             .await;
-        assert_eq!((answer.status, gateway.queued().await.len()), expected);
+        assert_eq!((response.status, gateway.queued().await.len()), expected);
     }
 }
 
 /// From matrix-org/matrix-hookshot#837.
 #[tokio::test]
-async fn salesforce_gets_its_ack_for_what_is_queued_also_after_a_crash() {
+async fn salesforce_gets_its_ack_for_queued_events_also_after_a_crash() {
     let site = site_of(&[("salesforce-outbound", "")]);
     let message = |token: &str| {
         let body = "<notifications><Notification><Id>04l1</Id></Notification></notifications>";
@@ -148,13 +148,13 @@ async fn salesforce_gets_its_ack_for_what_is_queued_also_after_a_crash() {
     };
     for is_duplicate in [false, true] {
         let gateway = site.serve().await;
-        let answer = gateway.send(&message(KEY)).await;
-        assert_eq!((answer.status, answer.duplicate), (200, is_duplicate));
-        assert_eq!(answer.headers["content-type"], "text/xml; charset=utf-8");
-        assert!(shown(&answer).contains("<Ack>true</Ack></notificationsResponse>"));
-        let refusal = gateway.send(&message("another")).await;
+        let response = gateway.send(&message(KEY)).await;
+        assert_eq!((response.status, response.duplicate), (200, is_duplicate));
+        assert_eq!(response.headers["content-type"], "text/xml; charset=utf-8");
+        assert!(shown(&response).contains("<Ack>true</Ack></notificationsResponse>"));
+        let rejection = gateway.send(&message("another")).await;
         assert_eq!(
-            shown(&refusal),
+            shown(&rejection),
             r#"401 {"error":"signature does not match"}"#
         );
         assert_eq!(gateway.queued().await.len(), 1);
@@ -180,7 +180,7 @@ async fn a_secret_in_the_header_of_a_handshake_stays_out_of_the_queue() {
 }
 
 #[tokio::test]
-async fn an_event_of_standard_webhooks_has_its_own_answer() {
+async fn an_event_of_standard_webhooks_has_its_own_response() {
     let secret = format!("whsec_{}", BASE64.encode(KEY.as_bytes()));
     let site = site().source(
         "s",
@@ -236,7 +236,7 @@ async fn a_challenge_is_logged_only_where_it_is_entered_by_hand() {
 }
 
 #[tokio::test]
-async fn the_manuals_examples_do_what_it_says_and_lose_no_event() {
+async fn the_manuals_examples_work_as_documented_and_lose_no_event() {
     let lines = include_str!("../../../../docs/guides/sources.md").lines();
     let rows: Vec<[&str; 4]> = lines
         .filter(|line| line.contains(" | `20"))
@@ -248,26 +248,26 @@ async fn the_manuals_examples_do_what_it_says_and_lose_no_event() {
         .collect();
     assert_eq!(rows.len(), 10);
     let site = site_with(rows.iter().map(|row| row[1].replace("`, `", "; ")));
-    let (is_good, said) = site.check().await;
-    assert!(is_good && !said.contains(".options."), "{said}");
+    let (is_good, output) = site.check().await;
+    assert!(is_good && !output.contains(".options."), "{output}");
     let gateway = site.serve().await;
-    for (number, [what, _, request, expected]) in rows.into_iter().enumerate() {
+    for (number, [description, _, request, expected]) in rows.into_iter().enumerate() {
         let (source, body) = (format!("s-{number}"), r#"{"hook":{"id":5},"event":{}}"#);
         assert_eq!(
             gateway.status_of(&post(&source, &[], body)).await,
             401,
-            "{what}"
+            "{description}"
         );
-        let mut answer = gateway
+        let mut response = gateway
             .send(&post_hex(&source, "X-Sig", KEY, body.as_bytes()))
             .await;
         if request != "an event" {
-            assert_eq!(answer.status, 202, "{what}");
+            assert_eq!(response.status, 202, "{description}");
             let (method, body) = request.split_once(' ').unwrap_or((request, ""));
-            answer = gateway.send(&unsigned(method, &source, body)).await;
+            response = gateway.send(&unsigned(method, &source, body)).await;
         }
-        assert_eq!(shown(&answer), expected, "{what}");
-        assert_eq!(messages(&gateway, &source).await.len(), 1, "{what}");
+        assert_eq!(shown(&response), expected, "{description}");
+        assert_eq!(messages(&gateway, &source).await.len(), 1, "{description}");
     }
 }
 
@@ -298,15 +298,15 @@ async fn mistakes_about_answers_are_warned_of() {
         ("accepted_status = 302", Some("from 200 to 299"), 202),
     ];
     let site = site_with(cases.map(|case| case.0.replace("LONG", &"a".repeat(4001))));
-    let (is_good, said) = site.check().await;
-    assert!(is_good, "{said}");
+    let (is_good, output) = site.check().await;
+    assert!(is_good, "{output}");
     let gateway = site.serve().await;
     for (number, (options, warning, status)) in cases.into_iter().enumerate() {
         let key = format!(
             "s-{number}.options.{}: ",
             options.split(' ').next().unwrap()
         );
-        match (said.lines().find(|line| line.contains(&key)), warning) {
+        match (output.lines().find(|line| line.contains(&key)), warning) {
             (Some(line), Some(warning)) => assert!(line.contains(warning), "{line}"),
             (line, warning) => assert_eq!(line, warning, "{options}"),
         }
@@ -325,15 +325,15 @@ async fn viva_gets_its_key_for_the_token_which_no_message_repeats() {
     let site = site_of(&[("viva", r#"options.answer = '{"Key":"k1"}'"#)]);
     let gateway = site.serve().await;
     let url = format!("viva?secret={KEY}");
-    let answer = gateway.send(&unsigned("GET", &url, "")).await;
-    assert_eq!(shown(&answer), r#"200 {"Key":"k1"}"#);
+    let response = gateway.send(&unsigned("GET", &url, "")).await;
+    assert_eq!(shown(&response), r#"200 {"Key":"k1"}"#);
     let webhook = unsigned("GET", "viva", "");
     gateway.assert_status(&webhook, 401).await;
     for retry in 0..2 {
         let body =
             format!(r#"{{"Url":"https://a.test/{url}","MessageId":"m1","RetryCount":{retry}}}"#);
-        let answer = gateway.send(&post(&url, &[], &body)).await;
-        assert_eq!((answer.status, answer.duplicate), (200, retry > 0));
+        let response = gateway.send(&post(&url, &[], &body)).await;
+        assert_eq!((response.status, response.duplicate), (200, retry > 0));
     }
     let queued = messages(&gateway, "viva").await;
     assert!(
@@ -375,16 +375,16 @@ async fn token_options_that_also_match_events_are_warned_of_and_lose_none() {
             .replace("; ", "\noptions.");
         site = site.source(&format!("s-{number}"), "token", &SECRET, &lines);
     }
-    let (is_good, said) = site.check().await;
-    assert!(is_good, "{said}");
+    let (is_good, output) = site.check().await;
+    assert!(is_good, "{output}");
     let gateway = site.serve().await;
     for (number, (options, warning, body)) in cases.into_iter().enumerate() {
         let source = format!("s-{number}");
         let key = format!("{source}.options.{}: ", options.split(' ').next().unwrap());
-        let is_warned = said
+        let is_warned = output
             .lines()
             .any(|line| line.contains(&key) && line.contains(warning));
-        assert!(is_warned, "{options}: {said}");
+        assert!(is_warned, "{options}: {output}");
         let event = |token| post(&source, &[("X-Token", token), ("X-Check", "c1")], body);
         assert_eq!(gateway.status_of(&event("wrong")).await, 401, "{options}");
         let status = gateway.status_of(&event(KEY)).await;

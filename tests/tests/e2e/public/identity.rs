@@ -205,7 +205,7 @@ fn stripe_upgrade() -> Row {
 
 /// Each row cites the public report that it is based on.
 #[tokio::test]
-async fn different_events_that_share_an_id_all_stand_in_the_queue() {
+async fn different_events_that_share_an_id_are_all_in_the_queue() {
     let rows = [
         adyen_platform(),
         gitlab(),

@@ -1,13 +1,13 @@
 //! Tests bodies and ids that are unusual JSON, almost valid JSON, or equivalent JSON in different encodings.
 
 use hookgate_tests::gateway::{Gateway, provider_id};
-use hookgate_tests::provider::{Answer, Signed};
+use hookgate_tests::provider::{Response, Signed};
 use hookgate_tests::sign::hmac_sha256_hex;
 
 use super::{JSON, KEY, body, messages, post, post_hex, site};
 
 /// Returns bodies that other systems reject. Each has a name, its bytes, and the id that can be read from it.
-fn refused_elsewhere() -> Vec<(&'static str, Vec<u8>, Option<&'static str>)> {
+fn unusual_bodies() -> Vec<(&'static str, Vec<u8>, Option<&'static str>)> {
     let deep = format!(
         r#"{{"d":{}{},"id":"u14"}}"#,
         "[".repeat(5000),
@@ -78,18 +78,20 @@ fn refused_elsewhere() -> Vec<(&'static str, Vec<u8>, Option<&'static str>)> {
 
 /// From fazer-ai/agents#218, getsentry/sentry#109559 and mattermost/mattermost#28280.
 #[tokio::test]
-async fn bytes_that_queues_and_strict_readers_refuse_are_kept_and_their_ids_are_read() {
+async fn bytes_that_queues_and_strict_readers_reject_are_kept_and_their_ids_are_read() {
     let (_site, gateway) = super::hmac_gateway("options.type = \"json:/type\"").await;
     let mut wrong = Vec::new();
-    for (n, (what, bytes, id)) in refused_elsewhere().into_iter().enumerate() {
-        let answer = gateway.send(&post_hex("s", "X-Sig", KEY, &bytes)).await;
+    for (n, (description, bytes, id)) in unusual_bodies().into_iter().enumerate() {
+        let response = gateway.send(&post_hex("s", "X-Sig", KEY, &bytes)).await;
         let found = messages(&gateway, "s").await;
         let kept = found.len() == n + 1 && body(&found[n]) == bytes;
         let known = found
             .last()
             .map(|message| provider_id(&message["attributes"]));
-        if answer.status != 202 || !kept || id.is_some_and(|id| known.as_deref() != Some(id)) {
-            wrong.push(format!("{what}: {answer:?}, kept {kept}, id {known:?}"));
+        if response.status != 202 || !kept || id.is_some_and(|id| known.as_deref() != Some(id)) {
+            wrong.push(format!(
+                "{description}: {response:?}, kept {kept}, id {known:?}"
+            ));
         }
     }
     assert!(wrong.is_empty(), "{wrong:#?}");
@@ -98,7 +100,7 @@ async fn bytes_that_queues_and_strict_readers_refuse_are_kept_and_their_ids_are_
 
 /// From neuvector/neuvector#1750: the key `level` appears twice, with different values.
 #[tokio::test]
-async fn a_label_that_comes_twice_costs_no_event() {
+async fn a_repeated_label_loses_no_event() {
     let rows = [
         ("none", ""),
         ("type", "options.type = \"json:/level\""),
@@ -115,8 +117,8 @@ async fn a_label_that_comes_twice_costs_no_event() {
     let violation = r#"{"level":"WARNING","name":"Process.Profile.Violation","level":"Warning","id":"c844d75d"}"#;
     for (source, _) in rows {
         let delivery = post(source, &[("X-Token", KEY)], violation);
-        let answer = gateway.send(&delivery).await;
-        assert_eq!(answer.status, 202, "{source}: {answer:?}");
+        let response = gateway.send(&delivery).await;
+        assert_eq!(response.status, 202, "{source}: {response:?}");
         let found = messages(&gateway, source).await;
         let id = provider_id(&found[0]["attributes"]);
         assert_eq!(id, "c844d75d", "{source}");
@@ -125,7 +127,7 @@ async fn a_label_that_comes_twice_costs_no_event() {
 }
 
 /// Delivers a body whose `id` field is the JSON text `id`.
-async fn with_id(gateway: &Gateway, id: &str) -> Answer {
+async fn with_id(gateway: &Gateway, id: &str) -> Response {
     let body = format!(r#"{{"id":{id}}}"#);
     gateway
         .send(&post_hex("s", "X-Sig", KEY, body.as_bytes()))
@@ -158,15 +160,15 @@ async fn ids_that_differ_are_different_events_and_an_unreadable_one_is_none() {
         "[\"a\"]",
     ];
     for id in different {
-        let answer = with_id(&gateway, id).await;
+        let response = with_id(&gateway, id).await;
         assert!(
-            answer.status == 202 && !answer.duplicate,
-            "{id}: {answer:?}"
+            response.status == 202 && !response.duplicate,
+            "{id}: {response:?}"
         );
     }
     for id in ["1", "1.0", "1e0", "\"1\"", "true", "-0"] {
-        let answer = with_id(&gateway, id).await;
-        assert!(answer.is_promise(), "{id}: {answer:?}");
+        let response = with_id(&gateway, id).await;
+        assert!(response.is_success(), "{id}: {response:?}");
     }
     // The id is the same but the body's bytes differ, so the gateway cannot rule out a different event.
     let unescaped = with_id(&gateway, "\"evt_u\"").await;
@@ -187,13 +189,13 @@ async fn json_after_a_byte_order_mark_is_read_and_its_bytes_stay() {
     );
     let headers = [("Content-Type", "application/json; charset=utf-8")];
     let delivery = Signed::post("acme/sharepoint", &headers, notification.clone());
-    let answer = gateway.send(&delivery).await;
-    assert_eq!(answer.status, 202, "{answer:?}");
+    let response = gateway.send(&delivery).await;
+    assert_eq!(response.status, 202, "{response:?}");
     let event = "\u{feff}{\"id\":\"evt_1\"}";
-    let answer = gateway
+    let response = gateway
         .send(&post_hex("s", "X-Sig", KEY, event.as_bytes()))
         .await;
-    assert_eq!(answer.status, 202, "{answer:?}");
+    assert_eq!(response.status, 202, "{response:?}");
     let found = messages(&gateway, "s").await;
     assert_eq!(provider_id(&found[0]["attributes"]), "evt_1");
     assert_eq!(body(&found[0]), event.as_bytes());
@@ -221,14 +223,14 @@ async fn spaces_and_equal_copies_of_headers_change_nothing_and_contradictions_ar
         ("two different ids", &["d3", "d4"], &[&good], 400),
         ("good and bad signature", &["d5"], &[&good, &bad], 400),
     ];
-    for (what, ids, signatures, status) in rows {
+    for (description, ids, signatures, status) in rows {
         let ids = ids.iter().map(|id| ("X-GitHub-Delivery", *id));
         let signatures = signatures.iter().map(|mac| ("X-Hub-Signature-256", *mac));
         let headers: Vec<_> = [JSON].into_iter().chain(ids).chain(signatures).collect();
-        let answer = gateway
+        let response = gateway
             .send(&Signed::post("acme/github", &headers, body))
             .await;
-        assert_eq!(answer.status, status, "{what}: {answer:?}");
+        assert_eq!(response.status, status, "{description}: {response:?}");
     }
     let found = messages(&gateway, "github").await;
     let ids: Vec<_> = found

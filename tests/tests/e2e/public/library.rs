@@ -144,7 +144,7 @@ fn polar() -> Row {
 
 /// From dev.bandwidth.com/docs/numbers/webhooks.
 #[tokio::test]
-async fn only_a_source_with_basic_credentials_asks_for_them() {
+async fn only_a_source_with_basic_credentials_requests_them() {
     let secret = [("secret", KEY.as_bytes())];
     let site = site().source("basic", "bandwidth", &secret, "");
     let site = site.source("other", "telegram", &secret, "");
@@ -156,17 +156,17 @@ async fn only_a_source_with_basic_credentials_asks_for_them() {
     ] {
         let reply = to.send(&http::Method::POST, path, &none, "{}".into());
         let reply = reply.await.unwrap();
-        let asked = reply
+        let request = reply
             .headers
             .get("www-authenticate")
             .map(|it| it.to_str().unwrap());
-        assert_eq!((reply.status.as_u16(), asked), (401, expected));
+        assert_eq!((reply.status.as_u16(), request), (401, expected));
     }
     gateway.terminate().await.unwrap();
 }
 
 #[tokio::test]
-async fn what_providers_send_is_taken_with_their_presets_alone() {
+async fn real_deliveries_are_accepted_with_presets_alone() {
     each_is_in_the_queue(&[
         linear(),
         paymongo(),
@@ -208,8 +208,8 @@ async fn a_signature_in_the_query_is_neither_content_nor_in_the_message() {
         (at(time), (202, false)),
         (at(time + 1), (200, true)),
     ] {
-        let answer = gateway.send(&post(&target, &[], body)).await;
-        assert_eq!((answer.status, answer.duplicate), expected, "{target}");
+        let response = gateway.send(&post(&target, &[], body)).await;
+        assert_eq!((response.status, response.duplicate), expected, "{target}");
     }
     let all = gateway.queued().await;
     let queries: Vec<_> = all.iter().map(|it| context(it)["query"].clone()).collect();
@@ -218,7 +218,7 @@ async fn a_signature_in_the_query_is_neither_content_nor_in_the_message() {
 }
 
 #[tokio::test]
-async fn the_id_of_cursors_delivery_names_no_event_unless_the_source_says_so() {
+async fn the_id_of_cursors_delivery_names_no_event_unless_configured() {
     let secret = [("secret", KEY.as_bytes())];
     let site = site().source("plain", "cursor", &secret, "");
     let site = site.source(
@@ -264,12 +264,12 @@ async fn a_retry_that_is_compressed_anew_is_the_same_event() {
             ("Content-Encoding", "gzip"),
             ("X-Nylas-Signature", &*signature),
         ];
-        let answer = gateway
+        let response = gateway
             .send(&Signed::post("acme/nylas", &headers, body))
             .await;
         assert!(
-            answer.is_promise() && answer.duplicate == duplicate,
-            "{answer:?}"
+            response.is_success() && response.duplicate == duplicate,
+            "{response:?}"
         );
     }
     let messages = messages(&gateway, "nylas").await;

@@ -86,16 +86,16 @@ async fn pings_of_the_same_bytes_are_each_in_the_queue() {
 
 /// From prometheus/alertmanager#3370 and #3326: a watchdog alert is sent every minute with identical fields.
 #[tokio::test]
-async fn check_says_that_heartbeats_count_as_one_and_what_makes_each_an_event() {
+async fn check_warns_that_heartbeats_are_deduplicated_and_names_the_fix() {
     const KEY: &str = "a-bearer-token-0123456789";
     let plain = "options.token = \"header:Authorization\"\noptions.prefix = \"Bearer \"";
     let secret = [("secret", KEY.as_bytes())];
     let site = site().source("plain", "token", &secret, plain);
-    let (fine, said) = site.check().await;
-    assert!(fine, "{said}");
+    let (fine, output) = site.check().await;
+    assert!(fine, "{output}");
     let warning = "warning: tenants.acme.sources.plain.repeat: ";
-    assert_contains(&said, warning);
-    assert_contains(&said, "\"deliver\"");
+    assert_contains(&output, warning);
+    assert_contains(&output, "\"deliver\"");
 
     let body =
         r#"{"version":"4","status":"firing","alerts":[{"labels":{"alertname":"Watchdog"}}]}"#;
@@ -117,10 +117,10 @@ async fn check_says_that_heartbeats_count_as_one_and_what_makes_each_an_event() 
 
 /// From prismatic.io's example Dropbox payload. A setting that has no effect for this provider must be harmless.
 #[tokio::test]
-async fn a_content_ttl_of_a_second_is_taken() {
+async fn a_content_ttl_of_a_second_is_accepted() {
     let key: &[u8] = b"app-secret-of-0123456789";
     let lines = "content_ttl = \"1s\"";
     let site = site().source("dropbox", "dropbox", &[("secret", key)], lines);
-    let (fine, said) = site.check().await;
-    assert!(fine, "{said}");
+    let (fine, output) = site.check().await;
+    assert!(fine, "{output}");
 }

@@ -10,8 +10,8 @@ use super::{KEY, context, github, messages, post, site};
 
 const TWILIO: &str = "12345678901234567890123456789012";
 
-fn is_about(message: &Value, what: &str) -> bool {
-    context(message).to_string().contains(what)
+fn is_about(message: &Value, description: &str) -> bool {
+    context(message).to_string().contains(description)
 }
 
 /// From Vonage's documentation of inbound SMS, and twilio/twilio-node#1068: a GET webhook carries all its data in the
@@ -38,17 +38,17 @@ async fn deliveries_by_get_are_known_by_their_query_and_bring_it_to_the_queue() 
         let headers = [("X-Twilio-Signature", &*signature)];
         let delivery = Signed::get(&format!("acme/twilio{query}"), &headers);
         // Twilio gets a 200 response with instructions even for a new event.
-        let answer = gateway.send(&delivery).await;
+        let response = gateway.send(&delivery).await;
         assert!(
-            answer.is_promise() && !answer.duplicate,
-            "{call}: {answer:?}"
+            response.is_success() && !response.duplicate,
+            "{call}: {response:?}"
         );
     }
-    for (source, whats) in [("token", texts), ("twilio", calls)] {
+    for (source, kinds) in [("token", texts), ("twilio", calls)] {
         let found = messages(&gateway, source).await;
         assert_eq!(found.len(), 2, "{source}");
-        for (message, what) in found.iter().zip(whats) {
-            assert!(is_about(message, what), "{what}: {message}");
+        for (message, description) in found.iter().zip(kinds) {
+            assert!(is_about(message, description), "{description}: {message}");
         }
     }
     gateway.terminate().await.unwrap();
@@ -68,7 +68,7 @@ async fn the_rest_of_the_path_and_the_query_are_in_the_message() {
 }
 
 #[tokio::test]
-async fn a_query_of_thirty_kib_is_in_the_message_whole() {
+async fn a_query_of_thirty_kib_is_in_the_message_intact() {
     let secret = [("secret", KEY.as_bytes())];
     let gateway = site().source("github", "github", &secret, "").serve().await;
     let long = "q".repeat(30 << 10);
@@ -99,8 +99,12 @@ async fn notifications_whose_content_is_their_signed_query_are_each_in_the_queue
         let request = format!("r{payment}");
         let headers = [("x-signature", &*signature), ("x-request-id", &request)];
         let target = format!("acme/mercado-pago?data.id={payment}&type=payment");
-        let answer = gateway.send(&Signed::post(&target, &headers, "")).await;
-        assert_eq!((answer.status, answer.duplicate), (200, false), "{payment}");
+        let response = gateway.send(&Signed::post(&target, &headers, "")).await;
+        assert_eq!(
+            (response.status, response.duplicate),
+            (200, false),
+            "{payment}"
+        );
     }
     let found = messages(&gateway, "mercado-pago").await;
     assert_eq!(found.len(), 2);
@@ -113,7 +117,7 @@ async fn notifications_whose_content_is_their_signed_query_are_each_in_the_queue
 /// From microsoftgraph/microsoft-graph-docs#21160 and #9660: the token arrives URL-encoded and must be returned
 /// decoded, as plain text.
 #[tokio::test]
-async fn a_validation_token_of_graph_is_answered_decoded() {
+async fn a_validation_token_of_graph_is_handled_decoded() {
     const TOKEN: &str =
         "Validation: Testing client application reachability for subscription Request-Id: 877cb92e";
     let encoded = TOKEN.replace(':', "%3A").replace(' ', "+");
@@ -125,10 +129,10 @@ async fn a_validation_token_of_graph_is_answered_decoded() {
     let target = format!("/in/acme/graph?validationToken={encoded}");
     let headers = [("Content-Type", "text/plain; charset=utf-8")];
     let request = raw::request("POST", &target, &headers, b"");
-    let answer = raw::exchange(gateway.ingress, &request).await.unwrap();
-    assert_eq!(answer.status, 200);
-    assert_eq!(String::from_utf8_lossy(&answer.body), TOKEN);
-    let kind = answer.header("content-type").unwrap_or_default();
+    let response = raw::exchange(gateway.ingress, &request).await.unwrap();
+    assert_eq!(response.status, 200);
+    assert_eq!(String::from_utf8_lossy(&response.body), TOKEN);
+    let kind = response.header("content-type").unwrap_or_default();
     assert!(kind.starts_with("text/plain"), "{kind}");
     assert!(gateway.queued().await.is_empty());
     gateway.terminate().await.unwrap();
@@ -136,7 +140,7 @@ async fn a_validation_token_of_graph_is_answered_decoded() {
 
 /// From microsoftgraph/microsoft-graph-docs-contrib#1485: lifecycle notifications have no resourceData.
 #[tokio::test]
-async fn a_lifecycle_notification_of_graph_is_taken_and_a_batch_with_a_foreign_item_is_not() {
+async fn a_lifecycle_notification_of_graph_is_accepted_and_a_batch_with_a_foreign_item_is_not() {
     let secret = [("secret", KEY.as_bytes())];
     let gateway = site()
         .source("graph", "microsoft-graph", &secret, "")
@@ -145,13 +149,13 @@ async fn a_lifecycle_notification_of_graph_is_taken_and_a_batch_with_a_foreign_i
     let lifecycle = format!(
         r#"{{"value":[{{"subscriptionId":"s","lifecycleEvent":"reauthorizationRequired","clientState":"{KEY}","tenantId":"t","resource":"x"}}]}}"#
     );
-    let answer = gateway.send(&post("graph", &[], &lifecycle)).await;
-    assert_eq!(answer.status, 202, "{answer:?}");
+    let response = gateway.send(&post("graph", &[], &lifecycle)).await;
+    assert_eq!(response.status, 202, "{response:?}");
     let foreign = format!(
         r#"{{"value":[{{"subscriptionId":"s","clientState":"{KEY}"}},{{"subscriptionId":"s2","clientState":null}}]}}"#
     );
-    let answer = gateway.send(&post("graph", &[], &foreign)).await;
-    assert_eq!(answer.status, 401, "{answer:?}");
+    let response = gateway.send(&post("graph", &[], &foreign)).await;
+    assert_eq!(response.status, 401, "{response:?}");
     assert_eq!(gateway.queued().await.len(), 1);
     gateway.terminate().await.unwrap();
 }

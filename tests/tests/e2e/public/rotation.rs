@@ -4,11 +4,11 @@ use std::fs;
 
 use hookgate_tests::gateway::Gateway;
 use hookgate_tests::poll::until;
-use hookgate_tests::provider::Answer;
+use hookgate_tests::provider::Response;
 use hookgate_tests::site::Site;
 
 use super::{github, messages};
-use crate::world;
+use crate::setup;
 
 const OLD: &str = "the-old-secret-0123456789";
 const NEW: &str = "the-new-secret-0123456789";
@@ -16,17 +16,17 @@ const BODY: &str = r#"{"zen":"x"}"#;
 
 /// Creates a site that checks for configuration changes every 100 ms.
 fn watching() -> Site {
-    Site::new(&(world::head() + "watch = \"100ms\"\n"))
+    Site::new(&(setup::head() + "watch = \"100ms\"\n"))
 }
 
-async fn send(gateway: &Gateway, source: &str, id: &str, key: &str) -> Answer {
+async fn send(gateway: &Gateway, source: &str, id: &str, key: &str) -> Response {
     gateway.send(&github(source, key, id, BODY)).await
 }
 
 /// From bytedance/deer-flow#4274 and devops-thiago/ThrillhouseBot#89: a redelivery reuses the original id and was
 /// dropped as a duplicate.
 #[tokio::test]
-async fn a_redelivery_is_told_as_a_duplicate_or_sent_again_where_that_is_asked_for() {
+async fn a_redelivery_is_reported_as_a_duplicate_or_sent_again_on_request() {
     let secret = [("secret", OLD.as_bytes())];
     let lines = "redelivery = \"forward\"\nredelivery_after = \"1s\"";
     let site = watching().source("plain", "github", &secret, "");
@@ -37,13 +37,13 @@ async fn a_redelivery_is_told_as_a_duplicate_or_sent_again_where_that_is_asked_f
         assert_eq!((first.status, first.duplicate), (202, false), "{source}");
     }
     until("a redelivery is sent again after a second", || async {
-        let answer = send(&gateway, "again", "d1", OLD).await;
-        assert!(answer.is_promise(), "{answer:?}");
+        let response = send(&gateway, "again", "d1", OLD).await;
+        assert!(response.is_success(), "{response:?}");
         messages(&gateway, "again").await.len() == 2
     })
     .await;
     let plain = send(&gateway, "plain", "d1", OLD).await;
-    assert!(plain.is_promise() && plain.duplicate, "{plain:?}");
+    assert!(plain.is_success() && plain.duplicate, "{plain:?}");
     assert_eq!(messages(&gateway, "plain").await.len(), 1);
     let both = messages(&gateway, "again").await;
     let ids = both
@@ -65,7 +65,7 @@ async fn reload(gateway: &Gateway, result: &str, change: impl FnOnce()) {
 /// From TabaPay's documentation at Hookdeck (both secrets sign for 48 hours). The source has the old secret, then both,
 /// then the new one.
 #[tokio::test]
-async fn no_delivery_is_refused_while_a_secret_is_rotated() {
+async fn no_delivery_is_rejected_while_a_secret_is_rotated() {
     let secret = [("secret", OLD.as_bytes())];
     let site = watching().source("rot", "github", &secret, "");
     let gateway = site.serve().await;

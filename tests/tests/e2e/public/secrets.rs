@@ -6,7 +6,7 @@ use hookgate_tests::raw;
 use hookgate_tests::sign;
 use hookgate_tests::sign::hmac_sha256_base64;
 
-use super::causes::Refusals;
+use super::causes::RejectionLog;
 use super::{JSON, KEY, github, post, site};
 
 /// From millw14/merrymen#80 and navali-creations/soothsayer#139: editors and shells add extra bytes to a secret file.
@@ -32,21 +32,24 @@ async fn a_secret_file_with_more_than_the_secret_verifies_or_check_names_it() {
         let secret = [("secret", &**content)];
         site = site.source(name, "github", &secret, "");
     }
-    let (_, said) = site.check().await;
-    assert!(!said.contains(SECRET), "{said}");
-    let (gateway, mut refusals) = (site.serve().await, Refusals::of(&site));
+    let (_, output) = site.check().await;
+    assert!(!output.contains(SECRET), "{output}");
+    let (gateway, mut rejections) = (site.serve().await, RejectionLog::of(&site));
     for (name, _) in &files {
-        let answer = gateway
+        let response = gateway
             .send(&github(name, SECRET, "d", r#"{"zen":"x"}"#))
             .await;
-        let told = said.contains(&format!(".{name}.secrets.secret: "));
-        assert!(answer.status == 202 || told, "{name}: {answer:?}\n{said}");
-        if answer.status != 202 {
-            let (line, says) = (
-                refusals.next().await,
+        let reported = output.contains(&format!(".{name}.secrets.secret: "));
+        assert!(
+            response.status == 202 || reported,
+            "{name}: {response:?}\n{output}"
+        );
+        if response.status != 202 {
+            let (line, message) = (
+                rejections.next().await,
                 format!("{name}.secret.0.key looks wrong: "),
             );
-            assert!(line.contains(&says) && !line.contains(SECRET), "{line}");
+            assert!(line.contains(&message) && !line.contains(SECRET), "{line}");
         }
     }
     gateway.terminate().await.unwrap();
@@ -100,14 +103,14 @@ async fn each_documented_form_of_a_whsec_secret_verifies_or_check_names_it() {
         let secret = [("secret", secret.as_bytes())];
         site = site.source(source, plugin, &secret, "");
     }
-    let (_, said) = site.check().await;
+    let (_, output) = site.check().await;
     let gateway = site.serve().await;
     for (source, _, _, key) in rows {
         let status = svix(&gateway, source, key).await;
         let documented = ["default", "noprefix", "raw"].contains(&source);
-        let told = said.contains(&format!(".{source}.secrets.secret: "));
-        let good = status == 202 || (told && !documented);
-        assert!(good, "{source}: {status}\n{said}");
+        let reported = output.contains(&format!(".{source}.secrets.secret: "));
+        let good = status == 202 || (reported && !documented);
+        assert!(good, "{source}: {status}\n{output}");
     }
     gateway.terminate().await.unwrap();
 }
@@ -120,16 +123,16 @@ async fn check_warns_where_retries_may_be_older_than_a_signature_may_be() {
     for name in ["mailgun", "calendly"] {
         site = site.source(name, name, &secret, "");
     }
-    let (_, said) = site.check().await;
+    let (_, output) = site.check().await;
     for name in ["mailgun", "calendly"] {
         let warning = format!("warning: tenants.acme.sources.{name}.max_age: ");
-        assert!(said.contains(&warning), "{name}: {said}");
+        assert!(output.contains(&warning), "{name}: {output}");
     }
 }
 
 /// From foxbytehq/laravel-xero-oauth2#54 (the response contains a body) and XeroAPI/xero-ruby#243.
 #[tokio::test]
-async fn an_intent_to_receive_of_xero_is_answered_with_nothing_and_a_forged_one_refused() {
+async fn an_intent_to_receive_of_xero_is_handled_with_nothing_and_a_forged_one_rejected() {
     const SECRET: &[u8] = b"LR+QgKlbRciIPYpi65tTKLaZ3FzLLofCNEQWrRXqWXI=";
     const BODY: &[u8] = br#"{"events":[],"firstEventSequence": 0,"lastEventSequence": 0, "entropy": "WXUAMNYXPMQEDHQLSISU"}"#;
     let site = site().source("xero", "xero", &[("secret", SECRET)], "");
@@ -142,9 +145,13 @@ async fn an_intent_to_receive_of_xero_is_answered_with_nothing_and_a_forged_one_
         let request = raw::request("POST", "/in/acme/xero", &headers, BODY);
         raw::exchange(gateway.ingress, &request).await.unwrap()
     };
-    let answer = send(&good).await;
-    assert_eq!((answer.status, answer.body.len()), (200, 0), "{answer:?}");
-    assert_eq!(answer.header("set-cookie"), None);
+    let response = send(&good).await;
+    assert_eq!(
+        (response.status, response.body.len()),
+        (200, 0),
+        "{response:?}"
+    );
+    assert_eq!(response.header("set-cookie"), None);
     assert_eq!(send(&forged).await.status, 401);
     assert!(gateway.queued().await.is_empty());
     gateway.terminate().await.unwrap();

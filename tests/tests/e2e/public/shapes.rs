@@ -15,7 +15,7 @@ use hyper_util::rt::{TokioExecutor, TokioIo};
 use tokio::net::TcpStream;
 
 use super::{KEY, body, github, messages, site};
-use crate::world;
+use crate::setup;
 
 /// From microsoft/ghcrawler#148 (GitHub sends up to 25 MB) and backstage/backstage#28910.
 #[tokio::test]
@@ -24,8 +24,8 @@ async fn a_delivery_that_is_too_large_is_logged() {
     let site = site().source("github", "github", &secret, "");
     let gateway = site.serve().await;
     let body = format!(r#"{{"zen":"{}"}}"#, "x".repeat(1_200_000));
-    let answer = gateway.send(&github("github", KEY, "d1", &body)).await;
-    assert_eq!(answer.status, 413, "{answer:?}");
+    let response = gateway.send(&github("github", KEY, "d1", &body)).await;
+    assert_eq!(response.status, 413, "{response:?}");
     until("a line that names the source and the limits", || async {
         let log = site.log();
         log.lines().any(|line| {
@@ -44,19 +44,19 @@ async fn a_delivery_that_is_too_large_is_logged() {
 
 /// From caprover/caprover#1393 and probot/smee.io#98: pushes of many commits, 10 MB here.
 #[tokio::test]
-async fn a_large_delivery_is_taken_where_the_limits_are_raised() {
+async fn a_large_delivery_is_accepted_where_the_limits_are_raised() {
     let server = "[server]\nmax_body = \"25MiB\"\n";
-    let head = world::head().replace("[server]\n", server);
+    let head = setup::head().replace("[server]\n", server);
     let head = head + "\n[queue]\nmax_message = \"25MiB\"\n";
     let secret = [("secret", KEY.as_bytes())];
     let site = Site::new(&head).source("github", "github", &secret, "");
 
-    let (fine, said) = site.check().await;
-    assert!(fine, "{said}");
+    let (fine, output) = site.check().await;
+    assert!(fine, "{output}");
     let gateway = site.serve().await;
     let body = format!(r#"{{"zen":"{}"}}"#, "x".repeat(10_000_000));
-    let answer = gateway.send(&github("github", KEY, "d1", &body)).await;
-    assert_eq!(answer.status, 202, "{answer:?}");
+    let response = gateway.send(&github("github", KEY, "d1", &body)).await;
+    assert_eq!(response.status, 202, "{response:?}");
     gateway.terminate().await.unwrap();
 }
 
@@ -114,9 +114,9 @@ async fn http2(to: SocketAddr, body: String) -> u16 {
         .header("cookie", "a=1")
         .header("cookie", "b=2")
         .body(Full::new(Bytes::from(body)));
-    let answer = sender.send_request(request.unwrap()).await.unwrap();
-    let status = answer.status().as_u16();
-    answer.into_body().collect().await.unwrap();
+    let response = sender.send_request(request.unwrap()).await.unwrap();
+    let status = response.status().as_u16();
+    response.into_body().collect().await.unwrap();
     status
 }
 
@@ -161,10 +161,10 @@ async fn unusual_shapes_of_http_bring_their_bodies_as_they_are() {
         ("upgrade to h2c", h2c.clone(), whole(POST, &h2c, &upgrade)),
     ];
     let mut sent = Vec::new();
-    for (what, body, request) in rows {
-        let answer = exchange(gateway.ingress, &request).await;
-        let answer = answer.unwrap_or_else(|error| panic!("{what}: {error}"));
-        assert_eq!(answer.status, 202, "{what}: {answer:?}");
+    for (description, body, request) in rows {
+        let response = exchange(gateway.ingress, &request).await;
+        let response = response.unwrap_or_else(|error| panic!("{description}: {error}"));
+        assert_eq!(response.status, 202, "{description}: {response:?}");
         sent.push(body.into_bytes());
     }
     let body_of_two = event("h2");
@@ -177,13 +177,13 @@ async fn unusual_shapes_of_http_bring_their_bodies_as_they_are() {
 
 /// From reports about PHP and .NET senders, whose clients send the body only after receiving `100 Continue`.
 #[tokio::test]
-async fn a_sender_that_waits_for_100_continue_is_told_to_go_on() {
+async fn a_sender_that_expects_100_continue_receives_it() {
     let (_site, gateway) = super::hmac_gateway("").await;
     let body = event("expect");
     let length = format!("Content-Length: {}", body.len());
     let head = head(POST, &body, &[HOST, "Expect: 100-continue", &length]);
-    let answer = exchange_with_pause(gateway.ingress, &head, body.as_bytes()).await;
-    assert_eq!(answer.unwrap().status, 202);
+    let response = exchange_with_pause(gateway.ingress, &head, body.as_bytes()).await;
+    assert_eq!(response.unwrap().status, 202);
     assert_eq!(messages(&gateway, "s").await.len(), 1);
     gateway.terminate().await.unwrap();
 }

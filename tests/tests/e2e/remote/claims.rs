@@ -2,20 +2,20 @@
 
 use hookgate_tests::sign;
 
-use super::site::{Kind, SECRET, Site};
-use crate::world;
+use super::site::{RemoteSite, SECRET, StoreKind};
+use crate::setup;
 
 #[tokio::test]
 async fn a_claim_is_found_by_the_delivery_id_of_github_in_every_remote_store() {
-    for kind in Kind::ALL {
-        let site = Site::new(kind).await;
+    for kind in StoreKind::ALL {
+        let site = RemoteSite::new(kind).await;
         let tenant = site.tenant();
-        let directory = site.directory(&site.direct(), &world::github(&tenant, "SECRET"));
-        let member = site.member_in(directory, "").await;
+        let directory = site.directory(&site.direct(), &setup::github(&tenant, "SECRET"));
+        let node = site.node_in(directory, "").await;
         let source = format!("{tenant}/github");
         for (id, body) in [("d-1", "{}"), ("d-2", "{}"), ("d-2", r#"{"n":2}"#)] {
             let delivery = sign::github(&source, SECRET, id, body);
-            assert_eq!(member.deliver(&delivery).await.status, 202, "{kind:?}");
+            assert_eq!(node.deliver(&delivery).await.status, 202, "{kind:?}");
         }
         for (id, code, expected) in [
             ("github/d-1", "Some(0)", "first claimed"),
@@ -29,10 +29,10 @@ async fn a_claim_is_found_by_the_delivery_id_of_github_in_every_remote_store() {
         ] {
             let event = format!("{tenant}/{id}");
             let arguments = ["claims", "show", event.as_str()];
-            let said = site.run(member.directory.path(), &arguments).await;
+            let output = site.run(node.directory.path(), &arguments).await;
             assert!(
-                said.starts_with(code) && said.contains(expected),
-                "{kind:?}: {said}"
+                output.starts_with(code) && output.contains(expected),
+                "{kind:?}: {output}"
             );
         }
     }
@@ -40,16 +40,16 @@ async fn a_claim_is_found_by_the_delivery_id_of_github_in_every_remote_store() {
 
 #[tokio::test]
 async fn a_command_scans_at_most_once_and_only_for_keys_that_include_the_content() {
-    let site = Site::new(Kind::DynamoDb).await;
+    let site = RemoteSite::new(StoreKind::DynamoDb).await;
     let (tenant, proxies) = (site.tenant(), site.proxies().await);
-    let directory = site.directory(&proxies.paths(), &world::github(&tenant, "SECRET"));
+    let directory = site.directory(&proxies.endpoints(), &setup::github(&tenant, "SECRET"));
     // Each of the two events takes one lookup. The scan of an empty table takes one more request.
     for (source, requests) in [("orders", 2), ("github", 3)] {
         let before = proxies.aws.requests();
         let [first, second] = ["a", "b"].map(|id| format!("{tenant}/{source}/{id}"));
         let arguments = ["claims", "forget", first.as_str(), second.as_str()];
-        let said = site.run(directory.path(), &arguments).await;
-        assert_eq!(said.matches("nothing is known").count(), 2, "{said}");
+        let output = site.run(directory.path(), &arguments).await;
+        assert_eq!(output.matches("nothing is known").count(), 2, "{output}");
         assert_eq!(proxies.aws.requests() - before, requests, "{source}");
     }
 }

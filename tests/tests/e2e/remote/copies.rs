@@ -5,15 +5,15 @@ use std::collections::BTreeMap;
 
 use tokio::task::JoinSet;
 
-use super::site::{Kind, Site, deliver};
+use super::site::{RemoteSite, StoreKind, deliver};
 
 /// The total number of copies. Each of the two gateways gets half.
 const COPIES: usize = 32;
 
-async fn copies(kind: Kind) {
-    let site = Site::new(kind).await;
-    let first = site.member(&site.direct(), "").await;
-    let second = site.member(&site.direct(), "").await;
+async fn copies(kind: StoreKind) {
+    let site = RemoteSite::new(kind).await;
+    let first = site.node(&site.direct(), "").await;
+    let second = site.node(&site.direct(), "").await;
     let gateways = [first.gateway.ingress, second.gateway.ingress];
     for signed in [site.order("o-1", "c-1"), site.letter("l-1", "c-1")] {
         let mut all = JoinSet::new();
@@ -21,26 +21,26 @@ async fn copies(kind: Kind) {
             let signed = signed.clone();
             all.spawn(async move { deliver(gateways[copy % 2], &signed).await });
         }
-        let answers = all.join_all().await;
-        let mut told: BTreeMap<u16, usize> = BTreeMap::new();
-        for answer in &answers {
-            *told.entry(answer.status).or_default() += 1;
-            let fits = match answer.status {
-                202 => !answer.duplicate,
-                200 => answer.duplicate,
-                409 => answer.retry_after.is_some(),
+        let responses = all.join_all().await;
+        let mut reported: BTreeMap<u16, usize> = BTreeMap::new();
+        for response in &responses {
+            *reported.entry(response.status).or_default() += 1;
+            let is_expected = match response.status {
+                202 => !response.duplicate,
+                200 => response.duplicate,
+                409 => response.retry_after.is_some(),
                 _ => false,
             };
-            assert!(fits, "{kind:?}: {answer:?}");
+            assert!(is_expected, "{kind:?}: {response:?}");
         }
-        assert_eq!(told.get(&202), Some(&1), "{kind:?}: {told:?}");
+        assert_eq!(reported.get(&202), Some(&1), "{kind:?}: {reported:?}");
         assert!(
-            told.get(&200).is_some_and(|known| *known > 0),
-            "{kind:?}: {told:?}"
+            reported.get(&200).is_some_and(|known| *known > 0),
+            "{kind:?}: {reported:?}"
         );
     }
-    for member in [first, second] {
-        member.gateway.stop().await;
+    for node in [first, second] {
+        node.gateway.stop().await;
     }
     let messages = site.messages().await;
     let ids: Vec<_> = messages.iter().map(|message| message.id.as_str()).collect();
@@ -49,7 +49,7 @@ async fn copies(kind: Kind) {
 
 #[tokio::test]
 async fn of_many_copies_at_two_gateways_one_is_accepted() {
-    for kind in Kind::ALL {
+    for kind in StoreKind::ALL {
         copies(kind).await;
     }
 }

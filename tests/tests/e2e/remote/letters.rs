@@ -10,7 +10,7 @@ use hookgate_tests::provider::Signed;
 use hookgate_tests::sign;
 
 use super::site::SECRET;
-use crate::world;
+use crate::setup;
 
 /// Returns the source's section of a tenant's configuration.
 pub fn source(tenant: &str) -> String {
@@ -29,7 +29,7 @@ pub fn secret() -> String {
 pub fn add_plugin(directory: &Path) {
     let name = "standard-webhooks";
     let link = directory.join("plugins").join(name).with_extension("wasm");
-    symlink(world::plugin(name), link).expect("a link");
+    symlink(setup::plugin(name), link).expect("a link");
 }
 
 /// Returns a delivery to this source, signed with the current time.

@@ -6,60 +6,60 @@ use hookgate_backends::proxy::{Fault, Plan};
 use hookgate_tests::poll::until;
 use serde_json::Value;
 
-use super::site::{Kind, Member, Proxies, Site};
-use crate::world;
+use super::site::{Node, Proxies, RemoteSite, StoreKind};
+use crate::setup;
 
 /// Starts a gateway that reaches its backends through proxies, with the lines `letters` added to the source of that
 /// name.
-async fn behind(site: &Site, letters: &str) -> (Member, Proxies) {
+async fn behind_proxies(site: &RemoteSite, letters: &str) -> (Node, Proxies) {
     let proxies = site.proxies().await;
-    let directory = site.directory(&proxies.paths(), "");
+    let directory = site.directory(&proxies.endpoints(), "");
     let file = directory.path().join("hookgate.toml");
     let config = std::fs::read_to_string(&file).expect("the configuration");
     std::fs::write(&file, config + letters).expect("it is written");
-    (site.member_in(directory, "").await, proxies)
+    (site.node_in(directory, "").await, proxies)
 }
 
 fn every_kind<F: Future<Output = ()> + Send + 'static>(
-    run: fn(Kind) -> F,
+    run: fn(StoreKind) -> F,
 ) -> tokio::task::JoinSet<()> {
-    Kind::PROXIED.into_iter().map(run).collect()
+    StoreKind::PROXIED.into_iter().map(run).collect()
 }
 
-async fn store_is_down_and_refused(kind: Kind) {
-    let site = Site::new(kind).await;
-    let (member, proxies) = behind(&site, "").await;
+async fn store_outage_rejects(kind: StoreKind) {
+    let site = RemoteSite::new(kind).await;
+    let (node, proxies) = behind_proxies(&site, "").await;
     proxies.break_store(Plan::always(Fault::CutBefore));
     let signed = site.letter("l-1", "c-1");
-    let refused = member.deliver(&signed).await;
+    let rejected = node.deliver(&signed).await;
     assert!(
-        refused.status == 503 && refused.retry_after.is_some(),
-        "{kind:?}: {refused:?}"
+        rejected.status == 503 && rejected.retry_after.is_some(),
+        "{kind:?}: {rejected:?}"
     );
-    proxies.heal();
-    member.deliver_until_promised(&signed).await;
+    proxies.recover();
+    node.deliver_until_accepted(&signed).await;
     assert_eq!(site.messages().await.len(), 1, "{kind:?}");
 }
 
 #[tokio::test]
-async fn without_the_claim_store_deliveries_are_told_to_come_again() {
-    every_kind(store_is_down_and_refused).join_all().await;
+async fn without_the_claim_store_deliveries_get_a_retry_response() {
+    every_kind(store_outage_rejects).join_all().await;
 }
 
-async fn store_is_down_and_forwarded(kind: Kind) {
-    let site = Site::new(kind).await;
-    let (member, proxies) = behind(&site, "claim_outage = \"forward\"\n").await;
-    let other = site.member(&site.direct(), "").await;
+async fn store_is_down_and_forwarded(kind: StoreKind) {
+    let site = RemoteSite::new(kind).await;
+    let (node, proxies) = behind_proxies(&site, "claim_outage = \"forward\"\n").await;
+    let other = site.node(&site.direct(), "").await;
     proxies.break_store(Plan::always(Fault::CutBefore));
-    let first = member.deliver(&site.letter("l-1", "c-1")).await;
+    let first = node.deliver(&site.letter("l-1", "c-1")).await;
     assert_eq!((first.status, first.duplicate), (202, false), "{kind:?}");
-    let again = member.deliver(&site.letter("l-1", "c-1")).await;
+    let again = node.deliver(&site.letter("l-1", "c-1")).await;
     assert_eq!(
         (again.status, again.duplicate),
         (200, true),
         "{kind:?}: known here, unsettled as it is"
     );
-    proxies.heal();
+    proxies.recover();
     until("the claim is settled after the outage", async || {
         site.state(other.directory.path(), "letters/l-1")
             .await
@@ -82,47 +82,47 @@ async fn store_is_down_and_forwarded(kind: Kind) {
 }
 
 #[tokio::test]
-async fn where_the_source_says_so_events_are_forwarded_without_the_claim_store_and_settled_later() {
+async fn if_configured_events_are_forwarded_without_the_claim_store_and_settled_later() {
     every_kind(store_is_down_and_forwarded).join_all().await;
 }
 
 /// Applies the fault plan to the queue during one delivery. Returns the state of the event's claim after the gateway
 /// has given up.
-async fn queue_is_broken(kind: Kind, plan: Plan) -> Option<String> {
-    let site = Site::new(kind).await.with_long_timeouts();
-    let (member, proxies) = behind(&site, "").await;
+async fn queue_is_broken(kind: StoreKind, plan: Plan) -> Option<String> {
+    let site = RemoteSite::new(kind).await.with_long_timeouts();
+    let (node, proxies) = behind_proxies(&site, "").await;
     proxies.break_queue(plan.clone());
     let signed = site.letter("l-1", "c-1");
-    let refused = member.deliver(&signed).await;
+    let rejected = node.deliver(&signed).await;
     assert!(
-        refused.status == 503 && refused.retry_after.is_some(),
-        "{kind:?} {plan:?}: {refused:?}"
+        rejected.status == 503 && rejected.retry_after.is_some(),
+        "{kind:?} {plan:?}: {rejected:?}"
     );
     // The gateway keeps working after the response, until it knows the result of the send or its lease expires.
     until("nothing is at work any more", async || {
-        let running = member.gateway.metric("hookgate_running_deliveries").await;
+        let running = node.gateway.metric("hookgate_running_deliveries").await;
         running.expect("the metric") == 0
     })
     .await;
-    let state = site.state(member.directory.path(), "letters/l-1").await;
-    proxies.heal();
-    member.deliver_until_promised(&signed).await;
+    let state = site.state(node.directory.path(), "letters/l-1").await;
+    proxies.recover();
+    node.deliver_until_accepted(&signed).await;
     let messages = site.messages().await;
     assert_eq!(messages.len(), 1, "{kind:?} {plan:?}");
     assert!(!messages[0].is_flagged(), "{kind:?} {plan:?}");
     state
 }
 
-async fn queue_is_down(kind: Kind) {
-    let (refusal, cut) = (Fault::aws(403, "AccessDenied"), Fault::CutAfter);
+async fn queue_is_down(kind: StoreKind) {
+    let (rejection, cut) = (Fault::aws(403, "AccessDenied"), Fault::CutAfter);
     let throttle = Fault::aws(400, "ThrottlingException");
-    let nothing_sent = [refusal.clone(), throttle].map(Plan::always);
+    let nothing_sent = [rejection.clone(), throttle].map(Plan::always);
     let perhaps_sent = [
         Plan::always(cut.clone()),
         Plan::always(Fault::Blackhole),
         Plan::always(Fault::aws(500, "InternalFailure")),
         // A rejected retry does not reveal whether the earlier attempt succeeded.
-        Plan::script([cut, refusal]),
+        Plan::script([cut, rejection]),
     ];
     let mut all = tokio::task::JoinSet::new();
     let plans = nothing_sent.map(|plan| (plan, None)).into_iter();
@@ -136,71 +136,70 @@ async fn queue_is_down(kind: Kind) {
 }
 
 #[tokio::test]
-async fn without_the_queue_a_claim_is_given_up_only_where_nothing_can_have_been_sent() {
+async fn without_the_queue_a_claim_is_released_only_where_nothing_can_have_been_sent() {
     let _exclusive = super::HEAVY_LOAD.lock().await;
     every_kind(queue_is_down).join_all().await;
 }
 
-async fn store_is_throttled(kind: Kind) {
-    let site = Site::new(kind).await;
-    let (member, proxies) = behind(&site, "").await;
+async fn store_is_throttled(kind: StoreKind) {
+    let site = RemoteSite::new(kind).await;
+    let (node, proxies) = behind_proxies(&site, "").await;
     let busy = match kind {
-        Kind::DynamoDb => Fault::aws(400, "ProvisionedThroughputExceededException"),
+        StoreKind::DynamoDb => Fault::aws(400, "ProvisionedThroughputExceededException"),
         _ => Fault::redis("LOADING Redis is loading the dataset in memory"),
     };
     // Two busy replies in a row must not fail the delivery.
     proxies.break_store(Plan::script([busy.clone(), busy.clone()]));
     assert_eq!(
-        member.deliver(&site.letter("l-1", "c-1")).await.status,
+        node.deliver(&site.letter("l-1", "c-1")).await.status,
         202,
         "{kind:?}"
     );
     proxies.break_store(Plan::always(busy));
-    let refused = member.deliver(&site.letter("l-2", "c-1")).await;
+    let rejected = node.deliver(&site.letter("l-2", "c-1")).await;
     assert!(
-        refused.status == 503 && refused.retry_after.is_some(),
-        "{kind:?}: {refused:?}"
+        rejected.status == 503 && rejected.retry_after.is_some(),
+        "{kind:?}: {rejected:?}"
     );
-    proxies.heal();
-    member
-        .deliver_until_promised(&site.letter("l-2", "c-1"))
+    proxies.recover();
+    node.deliver_until_accepted(&site.letter("l-2", "c-1"))
         .await;
     assert_eq!(site.messages().await.len(), 2, "{kind:?}");
 }
 
 #[tokio::test]
-async fn a_throttled_claim_store_is_asked_again_and_then_deliveries_are_told_to_come_again() {
+async fn a_throttled_claim_store_is_retried_and_then_deliveries_get_a_retry_response() {
     every_kind(store_is_throttled).join_all().await;
 }
 
 /// Starts a gateway with a broken backend. The gateway must report the problem, and must stop reporting it once the
 /// backend is fixed.
-async fn starts_in_trouble(kind: Kind, breaks: fn(&Proxies)) {
-    let site = Site::new(kind).await;
+async fn starts_during_outage(kind: StoreKind, breaks: fn(&Proxies)) {
+    let site = RemoteSite::new(kind).await;
     let proxies = site.proxies().await;
     breaks(&proxies);
-    let directory = site.directory(&proxies.paths(), "");
-    let member = site.member_in(directory, "").await;
+    let directory = site.directory(&proxies.endpoints(), "");
+    let node = site.node_in(directory, "").await;
     let troubles = async || {
-        member.gateway.readiness().await["troubles"]
+        node.gateway.readiness().await["troubles"]
             .as_array()
             .map_or(0, Vec::len)
     };
     assert!(
         troubles().await > 0,
         "{kind:?}: {}",
-        member.gateway.readiness().await
+        node.gateway.readiness().await
     );
-    proxies.heal();
+    proxies.recover();
     until("it is without trouble", async || troubles().await == 0).await;
-    let accepted = member
-        .deliver_until_promised(&site.letter("l-1", "c-1"))
+    let accepted = node
+        .deliver_until_accepted(&site.letter("l-1", "c-1"))
         .await;
     assert_eq!(accepted.status, 202, "{kind:?}");
 }
 
-async fn backends_are_silent(kind: Kind) {
-    starts_in_trouble(kind, |proxies| {
+async fn backends_are_silent(kind: StoreKind) {
+    starts_during_outage(kind, |proxies| {
         proxies.aws.set(Plan::always(Fault::Blackhole));
         proxies.redis.set(Plan::always(Fault::Blackhole));
     })
@@ -208,15 +207,15 @@ async fn backends_are_silent(kind: Kind) {
 }
 
 #[tokio::test]
-async fn backends_that_never_answer_hold_up_neither_the_start_nor_the_looks_behind_it() {
+async fn unresponsive_backends_block_neither_startup_nor_later_probes() {
     every_kind(backends_are_silent).join_all().await;
 }
 
-async fn store_fails_its_trial(kind: Kind) {
-    starts_in_trouble(kind, |proxies| {
+async fn store_fails_its_trial(kind: StoreKind) {
+    starts_during_outage(kind, |proxies| {
         let cut = Plan::always(Fault::CutBefore);
         match proxies.kind {
-            Kind::DynamoDb => proxies.break_store(cut),
+            StoreKind::DynamoDb => proxies.break_store(cut),
             _ => proxies.break_store(cut.on("EVALSHA").on("EVAL")),
         }
     })
@@ -224,22 +223,22 @@ async fn store_fails_its_trial(kind: Kind) {
 }
 
 #[tokio::test]
-async fn a_connection_that_is_cut_while_the_store_is_tried_refuses_no_start() {
+async fn a_connection_that_is_cut_while_the_store_is_tried_rejects_no_start() {
     every_kind(store_fails_its_trial).join_all().await;
 }
 
 /// The store grants a claim, but its response is lost. The retried claim must be recognized as belonging to the same
 /// delivery.
-async fn claims_answer_is_lost(kind: Kind) {
-    let site = Site::new(kind).await;
-    let (member, proxies) = behind(&site, "").await;
+async fn claim_response_is_lost(kind: StoreKind) {
+    let site = RemoteSite::new(kind).await;
+    let (node, proxies) = behind_proxies(&site, "").await;
     proxies.break_store(Plan::script([Fault::CutAfter]));
-    let first = member.deliver(&site.letter("l-1", "c-1")).await;
+    let first = node.deliver(&site.letter("l-1", "c-1")).await;
     assert_eq!((first.status, first.duplicate), (202, false), "{kind:?}");
     assert_eq!(site.messages().await.len(), 1, "{kind:?}");
 }
 
 #[tokio::test]
-async fn a_claim_whose_answer_was_lost_is_the_deliverys_own() {
-    every_kind(claims_answer_is_lost).join_all().await;
+async fn a_claim_whose_response_was_lost_is_the_deliverys_own() {
+    every_kind(claim_response_is_lost).join_all().await;
 }

@@ -16,20 +16,20 @@ use hookgate_tests::assert::assert_contains;
 use hookgate_tests::cli;
 use hookgate_tests::gateway::{self, Gateway, StartError};
 use hookgate_tests::poll::DEADLINE;
-use hookgate_tests::provider::{Answer, Connection, Signed};
+use hookgate_tests::provider::{Connection, Response, Signed};
 use serde_json::Value;
 use tempfile::TempDir;
 use tokio::time::timeout;
 
 use super::letters;
-use crate::world;
+use crate::setup;
 
 /// The secret of the source `orders`.
 pub const SECRET: &str = "a secret that only this test knows";
 
 /// The kind of claim store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Kind {
+pub enum StoreKind {
     /// A DynamoDB table in the AWS emulator.
     DynamoDb,
     /// A single Redis server.
@@ -38,7 +38,7 @@ pub enum Kind {
     RedisCluster,
 }
 
-impl Kind {
+impl StoreKind {
     /// Every kind of claim store.
     pub const ALL: [Self; 3] = [Self::DynamoDb, Self::Redis, Self::RedisCluster];
     /// The kinds that work through a proxy. A cluster does not, because it redirects clients to its nodes' own
@@ -47,7 +47,7 @@ impl Kind {
 }
 
 /// Returns the AWS emulator that tests share. Each site uses its own account.
-pub fn stand_in() -> &'static Aws {
+pub fn emulator() -> &'static Aws {
     static AWS: OnceLock<Aws> = OnceLock::new();
     AWS.get_or_init(|| Aws::start().unwrap_or_else(|error| panic!("{error}")))
 }
@@ -65,7 +65,7 @@ fn cluster() -> &'static RedisCluster {
 
 /// The addresses at which a gateway reaches its backends.
 #[derive(Debug, Clone)]
-pub struct Paths {
+pub struct Endpoints {
     /// The AWS endpoint URL.
     pub aws: String,
     /// The URL of the Redis server or of one cluster node.
@@ -79,13 +79,13 @@ pub struct Proxies {
     /// The proxy for Redis.
     pub redis: FaultProxy,
     /// The kind of claim store.
-    pub kind: Kind,
+    pub kind: StoreKind,
 }
 
 impl Proxies {
     /// Returns the backend addresses that lead through these proxies.
-    pub fn paths(&self) -> Paths {
-        Paths {
+    pub fn endpoints(&self) -> Endpoints {
+        Endpoints {
             aws: format!("http://{}", self.aws.address()),
             redis: format!("redis://{}", self.redis.address()),
         }
@@ -95,8 +95,8 @@ impl Proxies {
     pub fn break_store(&self, plan: Plan) {
         const CALLS: [&str; 4] = ["PutItem", "UpdateItem", "GetItem", "DeleteItem"];
         match self.kind {
-            Kind::DynamoDb => self.aws.set(CALLS.into_iter().fold(plan, Plan::on)),
-            Kind::Redis | Kind::RedisCluster => self.redis.set(plan),
+            StoreKind::DynamoDb => self.aws.set(CALLS.into_iter().fold(plan, Plan::on)),
+            StoreKind::Redis | StoreKind::RedisCluster => self.redis.set(plan),
         }
     }
 
@@ -106,7 +106,7 @@ impl Proxies {
     }
 
     /// Stops injecting faults.
-    pub fn heal(&self) {
+    pub fn recover(&self) {
         self.aws.set(Plan::healthy());
         self.redis.set(Plan::healthy());
     }
@@ -116,7 +116,7 @@ impl Proxies {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Message {
     /// The message's position in the queue.
-    pub place: u128,
+    pub position: u128,
     /// The message group id.
     pub group: String,
     /// The event id.
@@ -138,8 +138,8 @@ impl Message {
 }
 
 /// A claim store and a queue that gateways share.
-pub struct Site {
-    kind: Kind,
+pub struct RemoteSite {
+    kind: StoreKind,
     aws: SocketAddr,
     /// The emulator account id, which is also the access key.
     pub account: String,
@@ -148,14 +148,14 @@ pub struct Site {
     timers: &'static str,
 }
 
-impl Site {
+impl RemoteSite {
     /// Creates a site with a new account, a new table or key prefix, and new queues.
-    pub async fn new(kind: Kind) -> Self {
-        Self::at(kind, stand_in()).await
+    pub async fn new(kind: StoreKind) -> Self {
+        Self::at(kind, emulator()).await
     }
 
     /// Like [`Self::new`], but uses the given emulator instead of the shared one.
-    pub async fn at(kind: Kind, aws: &Aws) -> Self {
+    pub async fn at(kind: StoreKind, aws: &Aws) -> Self {
         let account = Aws::account();
         let settings = AwsSettings {
             region: Some("eu-central-1".into()),
@@ -176,8 +176,8 @@ impl Site {
             timers: "",
         };
         let directory = site.directory(&site.direct(), "");
-        let made = site.run(directory.path(), &["dev", "create-tables"]).await;
-        assert_contains(&made, "dead-letter queue exist");
+        let created = site.run(directory.path(), &["dev", "create-tables"]).await;
+        assert_contains(&created, "dead-letter queue exist");
         site
     }
 
@@ -190,12 +190,12 @@ impl Site {
     }
 
     /// Returns the backends' direct addresses, without proxies.
-    pub fn direct(&self) -> Paths {
+    pub fn direct(&self) -> Endpoints {
         let redis = match self.kind {
-            Kind::RedisCluster => cluster().url(),
-            Kind::DynamoDb | Kind::Redis => redis().url(),
+            StoreKind::RedisCluster => cluster().url(),
+            StoreKind::DynamoDb | StoreKind::Redis => redis().url(),
         };
-        Paths {
+        Endpoints {
             aws: format!("http://{}", self.aws),
             redis,
         }
@@ -213,33 +213,33 @@ impl Site {
     }
 
     /// Creates a gateway directory whose configuration has the lines `more`, followed by both sources.
-    pub fn directory(&self, paths: &Paths, more: &str) -> TempDir {
+    pub fn directory(&self, endpoints: &Endpoints, more: &str) -> TempDir {
         let store = match self.kind {
-            Kind::DynamoDb => {
+            StoreKind::DynamoDb => {
                 "[store]\nkind = \"dynamodb\"\ndynamodb.table = \"claims\"\n".to_owned()
             }
-            Kind::Redis | Kind::RedisCluster => format!(
+            StoreKind::Redis | StoreKind::RedisCluster => format!(
                 "[store]\nkind = \"redis\"\nredis.nodes = [\"{}\"]\nredis.cluster = {}\nredis.key_prefix = \"{}:\"\n",
-                paths.redis,
-                self.kind == Kind::RedisCluster,
+                endpoints.redis,
+                self.kind == StoreKind::RedisCluster,
                 self.account,
             ),
         };
         let backends = format!(
             "{store}\n[queue]\nkind = \"sqs\"\nsqs.url = \"{}\"\n\n[aws]\nregion = \"eu-central-1\"\nendpoint = \"{}\"\n",
             self.queue(),
-            paths.aws
+            endpoints.aws
         );
-        let orders = world::orders(&self.tenant(), "orders", "SECRET");
+        let orders = setup::orders(&self.tenant(), "orders", "SECRET");
         let orders = orders + "in_flight = \"take_over\"\n";
         let mut letters = letters::source(&self.tenant());
         if !self.timers.is_empty() {
             // Longer timeouts would change this default.
             letters += "in_flight = \"wait\"\n";
         }
-        let config = world::head() + &backends + more + &orders + &letters;
+        let config = setup::head() + &backends + more + &orders + &letters;
 
-        let directory = world::configured(&config);
+        let directory = setup::configured(&config);
         letters::add_plugin(directory.path());
         directory
     }
@@ -253,7 +253,7 @@ impl Site {
     /// Returns a delivery to the source `orders`, where a copy of an in-flight event takes over the claim.
     pub fn order(&self, id: &str, customer: &str) -> Signed {
         let source = format!("{}/orders", self.tenant());
-        world::order(&source, SECRET, id, customer, "note")
+        setup::order(&source, SECRET, id, customer, "note")
     }
 
     /// Returns a delivery to the source `letters`, signed with the current time.
@@ -287,17 +287,17 @@ impl Site {
         Gateway::start(directory, &environment).await
     }
 
-    /// Starts a gateway in a new directory that reaches the backends through `paths`.
-    pub async fn member(&self, paths: &Paths, failpoints: &str) -> Member {
-        let directory = self.directory(paths, "");
-        self.member_in(directory, failpoints).await
+    /// Starts a gateway in a new directory that reaches the backends through `endpoints`.
+    pub async fn node(&self, endpoints: &Endpoints, failpoints: &str) -> Node {
+        let directory = self.directory(endpoints, "");
+        self.node_in(directory, failpoints).await
     }
 
-    /// Like [`Self::member`], but uses an existing directory.
-    pub async fn member_in(&self, directory: TempDir, failpoints: &str) -> Member {
+    /// Like [`Self::node`], but uses an existing directory.
+    pub async fn node_in(&self, directory: TempDir, failpoints: &str) -> Node {
         let started = self.serve(directory.path(), failpoints).await;
         let gateway = started.unwrap_or_else(|error| panic!("no start: {error}"));
-        Member { directory, gateway }
+        Node { directory, gateway }
     }
 
     /// Runs a `hookgate` command and returns its exit code followed by all its output.
@@ -325,20 +325,20 @@ impl Site {
         loop {
             let some = self.take(10).await;
             if some.is_empty() {
-                all.sort_by_key(|message: &Message| message.place);
+                all.sort_by_key(|message: &Message| message.position);
                 return all;
             }
             all.extend(some);
         }
     }
 
-    /// Removes up to `at_most` messages from the queue. The SQS limit is ten.
-    pub async fn take(&self, at_most: i32) -> Vec<Message> {
+    /// Removes up to `limit` messages from the queue. The SQS limit is ten.
+    pub async fn take(&self, limit: i32) -> Vec<Message> {
         let received = self
             .client
             .receive_message()
             .queue_url(self.queue())
-            .max_number_of_messages(at_most)
+            .max_number_of_messages(limit)
             .message_attribute_names("All")
             .message_system_attribute_names(MessageSystemAttributeName::All)
             .send();
@@ -347,9 +347,9 @@ impl Site {
         if received.is_empty() {
             return Vec::new();
         }
-        let entries = received.iter().enumerate().map(|(place, message)| {
+        let entries = received.iter().enumerate().map(|(position, message)| {
             let handle = message.receipt_handle.clone().unwrap_or_default();
-            let entry = DeleteMessageBatchRequestEntry::builder().id(place.to_string());
+            let entry = DeleteMessageBatchRequestEntry::builder().id(position.to_string());
             entry.receipt_handle(handle).build().expect("an entry")
         });
         let delete = self.client.delete_message_batch().queue_url(self.queue());
@@ -371,7 +371,7 @@ fn read(message: &aws_sdk_sqs::types::Message) -> Message {
     let head: Value = serde_json::from_str(own["hookgate"]).expect("JSON");
     let id = head["id"].as_str().unwrap_or(own["ce-id"]);
     Message {
-        place: system[&MessageSystemAttributeName::SequenceNumber]
+        position: system[&MessageSystemAttributeName::SequenceNumber]
             .parse()
             .expect("a sequence number"),
         group: system[&MessageSystemAttributeName::MessageGroupId].clone(),
@@ -384,24 +384,24 @@ fn read(message: &aws_sdk_sqs::types::Message) -> Message {
 }
 
 /// A gateway and its directory.
-pub struct Member {
+pub struct Node {
     /// The directory that contains the gateway's configuration and log.
     pub directory: TempDir,
     /// The gateway process.
     pub gateway: Gateway,
 }
 
-impl Member {
+impl Node {
     /// Sends a delivery once, on a new connection.
-    pub async fn deliver(&self, signed: &Signed) -> Answer {
+    pub async fn deliver(&self, signed: &Signed) -> Response {
         deliver(self.gateway.ingress, signed).await
     }
 
     /// Retries a delivery like a provider until it gets a 2xx. That response may mark a duplicate, because an attempt
     /// that was asked to retry may have completed in the background.
-    pub async fn deliver_until_promised(&self, signed: &Signed) -> Answer {
+    pub async fn deliver_until_accepted(&self, signed: &Signed) -> Response {
         let (mut last, started) = (self.deliver(signed).await, tokio::time::Instant::now());
-        while !last.is_promise() {
+        while !last.is_success() {
             assert!(last.retry_after.is_some(), "{last:?}");
             assert!(started.elapsed() < DEADLINE, "not accepted, but {last:?}");
             tokio::time::sleep(Duration::from_millis(50)).await;
@@ -412,7 +412,7 @@ impl Member {
 }
 
 /// Sends a delivery once, on a new connection.
-pub async fn deliver(to: SocketAddr, signed: &Signed) -> Answer {
-    let answer = timeout(DEADLINE, Connection::to(to).deliver(signed)).await;
-    answer.expect("an answer in time").expect("an answer")
+pub async fn deliver(to: SocketAddr, signed: &Signed) -> Response {
+    let response = timeout(DEADLINE, Connection::to(to).deliver(signed)).await;
+    response.expect("a response in time").expect("a response")
 }

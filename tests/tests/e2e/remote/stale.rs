@@ -9,12 +9,12 @@ use hookgate_tests::poll::until;
 use hookgate_tests::provider::Connection;
 use rustix::process::Signal;
 
-use super::site::{Kind, Member, Proxies, Site, deliver};
-use crate::world;
+use super::site::{Node, Proxies, RemoteSite, StoreKind, deliver};
+use crate::setup;
 
 /// The point at which the claim's owner is suspended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Place {
+enum FailPoint {
     /// The message has not been sent, and must not be sent after the gateway resumes.
     BeforeSend,
     /// The message is in the queue, but the gateway has not yet responded or settled the claim.
@@ -25,7 +25,7 @@ enum Place {
     BeforeRelease,
 }
 
-impl Place {
+impl FailPoint {
     const ALL: [Self; 4] = [
         Self::BeforeSend,
         Self::AfterSend,
@@ -43,21 +43,21 @@ impl Place {
     }
 }
 
-/// Starts a gateway that suspends itself at `place`. Returns it with its proxies.
-async fn stopping(site: &Site, place: Place) -> (Member, Proxies) {
+/// Starts a gateway that suspends itself at `point`. Returns it with its proxies.
+async fn stopping(site: &RemoteSite, point: FailPoint) -> (Node, Proxies) {
     let proxies = site.proxies().await;
-    let failpoints = format!("{}=1*return(stop)", place.name());
-    let member = site.member(&proxies.paths(), &failpoints).await;
-    if place == Place::BeforeRelease {
+    let failpoints = format!("{}=1*return(stop)", point.name());
+    let node = site.node(&proxies.endpoints(), &failpoints).await;
+    if point == FailPoint::BeforeRelease {
         proxies.break_queue(Plan::always(Fault::aws(403, "AccessDenied")));
     }
-    (member, proxies)
+    (node, proxies)
 }
 
-async fn stopped_past_its_lease(kind: Kind, place: Place) {
-    let site = Site::new(kind).await;
-    let (stale, proxies) = stopping(&site, place).await;
-    let other = site.member(&site.direct(), "").await;
+async fn stopped_past_its_lease(kind: StoreKind, point: FailPoint) {
+    let site = RemoteSite::new(kind).await;
+    let (stale, proxies) = stopping(&site, point).await;
+    let other = site.node(&site.direct(), "").await;
     let signed = site.letter("l-1", "c-1");
     let first = tokio::spawn({
         let (to, signed) = (stale.gateway.ingress, signed.clone());
@@ -66,7 +66,7 @@ async fn stopped_past_its_lease(kind: Kind, place: Place) {
     stale.gateway.until_suspended().await;
     let stopped = Moment::now();
     // The other gateway tells the provider to retry until the lease expires.
-    let taken = other.deliver_until_promised(&signed).await;
+    let taken = other.deliver_until_accepted(&signed).await;
     until("the claim is settled", async || {
         site.state(other.directory.path(), "letters/l-1")
             .await
@@ -84,20 +84,20 @@ async fn stopped_past_its_lease(kind: Kind, place: Place) {
         .gateway
         .signal(Signal::CONT)
         .expect("the process is there");
-    let first = first.await.expect("an answer");
-    let expected = match place {
-        Place::BeforeSend | Place::BeforeRelease => [503, 503],
+    let first = first.await.expect("a response");
+    let expected = match point {
+        FailPoint::BeforeSend | FailPoint::BeforeRelease => [503, 503],
         // A 202 is correct here, because the message is in the queue.
-        Place::AfterSend | Place::BeforeSettle => [202, 503],
+        FailPoint::AfterSend | FailPoint::BeforeSettle => [202, 503],
     };
     assert!(
         expected.contains(&first.status),
-        "{kind:?} {place:?}: {first:?}"
+        "{kind:?} {point:?}: {first:?}"
     );
     // The resumed gateway returns its own response until it has settled, and from then on the response that was settled
     // first.
     until("the first settlement wins", async || {
-        stale.deliver_until_promised(&signed).await.body == taken.body
+        stale.deliver_until_accepted(&signed).await.body == taken.body
     })
     .await;
     stale.gateway.stop().await;
@@ -106,24 +106,24 @@ async fn stopped_past_its_lease(kind: Kind, place: Place) {
     assert_eq!(
         sent.len(),
         before,
-        "{kind:?} {place:?}: it sent late: {:#?}\nfound stopped at {stopped:?}\ncontinued at {continued:?}\n\
+        "{kind:?} {point:?}: it sent late: {:#?}\nfound stopped at {stopped:?}\ncontinued at {continued:?}\n\
          now {:?}\nits first answer: {first:?}",
         &sent[before..],
         Moment::now()
     );
     let state = site.state(other.directory.path(), "letters/l-1").await;
-    assert_eq!(state.as_deref(), Some("accepted"), "{kind:?} {place:?}");
+    assert_eq!(state.as_deref(), Some("accepted"), "{kind:?} {point:?}");
     let messages = site.messages().await;
-    assert_eq!(messages.len(), 1, "{kind:?} {place:?}: {messages:?}");
-    assert!(!messages[0].is_flagged(), "{kind:?} {place:?}");
+    assert_eq!(messages.len(), 1, "{kind:?} {point:?}: {messages:?}");
+    assert!(!messages[0].is_flagged(), "{kind:?} {point:?}");
 }
 
 #[tokio::test]
-async fn a_stopped_owner_sends_nothing_late_and_gives_up_nobody_elses_claim() {
+async fn a_stopped_owner_sends_nothing_late_and_releases_nobody_elses_claim() {
     let mut all = tokio::task::JoinSet::new();
-    for kind in Kind::PROXIED {
-        for place in Place::ALL {
-            all.spawn(stopped_past_its_lease(kind, place));
+    for kind in StoreKind::PROXIED {
+        for point in FailPoint::ALL {
+            all.spawn(stopped_past_its_lease(kind, point));
         }
     }
     all.join_all().await;
@@ -134,18 +134,18 @@ const WINDOW_AND_MORE: Duration = Duration::from_secs(302);
 
 /// The gateway is killed between sending and settling. Its successor cannot know about the send, so it flags its own
 /// message as a possible duplicate.
-async fn killed_then_taken_over_after_the_window(kind: Kind) {
-    let site = Site::new(kind).await;
-    let mut killed = site.member(&site.direct(), "after-send=return").await;
+async fn killed_then_taken_over_after_the_window(kind: StoreKind) {
+    let site = RemoteSite::new(kind).await;
+    let mut killed = site.node(&site.direct(), "after-send=return").await;
     let signed = site.letter("l-1", "c-1");
     let mut connection = Connection::to(killed.gateway.ingress);
     assert!(
         connection.deliver(&signed).await.is_err(),
         "nobody is left to answer"
     );
-    killed.gateway.ended().await.expect("it was killed");
+    killed.gateway.wait().await.expect("it was killed");
     tokio::time::sleep(WINDOW_AND_MORE).await;
-    let other = site.member(&site.direct(), "").await;
+    let other = site.node(&site.direct(), "").await;
     let taken = other.deliver(&site.letter("l-1", "c-1")).await;
     assert_eq!(taken.status, 202, "{kind:?}");
     let messages = site.messages().await;
@@ -158,17 +158,17 @@ async fn killed_then_taken_over_after_the_window(kind: Kind) {
 
 /// The gateway is suspended before sending, for longer than the deduplication window. Its successor's message must be
 /// the only one.
-async fn stopped_for_longer_than_the_window(kind: Kind) {
-    let site = Site::new(kind).await;
-    let (stale, proxies) = stopping(&site, Place::BeforeSend).await;
+async fn stopped_for_longer_than_the_window(kind: StoreKind) {
+    let site = RemoteSite::new(kind).await;
+    let (stale, proxies) = stopping(&site, FailPoint::BeforeSend).await;
     let first = tokio::spawn({
         let (to, signed) = (stale.gateway.ingress, site.letter("l-1", "c-1"));
         async move { Connection::to(to).deliver(&signed).await }
     });
     stale.gateway.until_suspended().await;
-    let other = site.member(&site.direct(), "").await;
+    let other = site.node(&site.direct(), "").await;
     let taken = other
-        .deliver_until_promised(&site.letter("l-1", "c-1"))
+        .deliver_until_accepted(&site.letter("l-1", "c-1"))
         .await;
     tokio::time::sleep(WINDOW_AND_MORE).await;
     proxies.break_queue(Plan::always(Fault::Delay(Duration::ZERO)));
@@ -178,7 +178,7 @@ async fn stopped_for_longer_than_the_window(kind: Kind) {
         .expect("the process is there");
     let _ = first.await;
     let again = stale
-        .deliver_until_promised(&site.letter("l-1", "c-1"))
+        .deliver_until_accepted(&site.letter("l-1", "c-1"))
         .await;
     assert_eq!(again.body, taken.body, "{kind:?}");
     stale.gateway.stop().await;
@@ -195,7 +195,7 @@ async fn stopped_for_longer_than_the_window(kind: Kind) {
 #[ignore = "takes five minutes, the window of SQS: `make chaos`"]
 async fn after_the_window_a_second_message_is_flagged_and_a_stopped_owner_sends_none() {
     let mut all = tokio::task::JoinSet::new();
-    for kind in Kind::PROXIED {
+    for kind in StoreKind::PROXIED {
         all.spawn(killed_then_taken_over_after_the_window(kind));
         all.spawn(stopped_for_longer_than_the_window(kind));
     }

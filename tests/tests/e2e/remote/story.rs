@@ -3,25 +3,25 @@
 
 use hookgate_tests::poll::until;
 
-use super::site::{Kind, Site};
+use super::site::{RemoteSite, StoreKind};
 
-async fn story(kind: Kind) {
-    let site = Site::new(kind).await;
-    let member = site.member(&site.direct(), "").await;
-    let directory = member.directory.path();
+async fn story(kind: StoreKind) {
+    let site = RemoteSite::new(kind).await;
+    let node = site.node(&site.direct(), "").await;
+    let directory = node.directory.path();
     let check = site.run(directory, &["check"]).await;
     assert!(
         check.starts_with("Some(0)") && !check.contains("error"),
         "{kind:?}: {check}"
     );
 
-    let first = member.deliver(&site.letter("l-1", "c-1")).await;
+    let first = node.deliver(&site.letter("l-1", "c-1")).await;
     assert_eq!((first.status, first.duplicate), (202, false), "{kind:?}");
-    let again = member.deliver(&site.letter("l-1", "c-1")).await;
+    let again = node.deliver(&site.letter("l-1", "c-1")).await;
     assert_eq!((again.status, again.duplicate), (200, true), "{kind:?}");
     assert_eq!(first.body, again.body, "{kind:?}");
     assert_eq!(
-        member.deliver(&site.order("o-1", "c-1")).await.status,
+        node.deliver(&site.order("o-1", "c-1")).await.status,
         202,
         "{kind:?}"
     );
@@ -37,14 +37,14 @@ async fn story(kind: Kind) {
         site.state(directory, "letters/l-1").await.as_deref(),
         Some("processing")
     );
-    let second = member.deliver(&site.letter("l-1", "c-1")).await;
+    let second = node.deliver(&site.letter("l-1", "c-1")).await;
     assert_eq!((second.status, second.duplicate), (202, false), "{kind:?}");
-    let again = member.deliver(&site.letter("l-1", "c-1")).await;
+    let again = node.deliver(&site.letter("l-1", "c-1")).await;
     assert_eq!((again.status, &again.body), (200, &second.body), "{kind:?}");
-    member.gateway.stop().await;
+    node.gateway.stop().await;
 
     let messages = site.messages().await;
-    let told: Vec<_> = messages
+    let reported: Vec<_> = messages
         .iter()
         .map(|message| {
             (
@@ -55,7 +55,7 @@ async fn story(kind: Kind) {
         })
         .collect();
     assert_eq!(
-        told,
+        reported,
         [("l-1", 0, false), ("o-1", 0, false), ("l-1", 1, false)],
         "{kind:?}"
     );
@@ -69,7 +69,7 @@ async fn story(kind: Kind) {
 
 #[tokio::test]
 async fn an_event_is_delivered_known_forgotten_and_sent_once_more() {
-    for kind in Kind::ALL {
+    for kind in StoreKind::ALL {
         story(kind).await;
     }
 }

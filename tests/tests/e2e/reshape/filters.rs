@@ -11,7 +11,7 @@ async fn the_guide_turns_a_push_to_main_into_a_slack_message() {
     let url = "url = \"env:SLACK_URL\"";
     let config = replaced(config, url, &format!("{url}\nallow_private = true"));
     let site = AppSite::new(&[]).await;
-    let config = format!("{}{config}[history]\n", world::head());
+    let config = format!("{}{config}[history]\n", setup::head());
     site.write("hookgate.toml", config);
     let mut command = site.command("serve");
     command

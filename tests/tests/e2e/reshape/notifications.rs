@@ -10,7 +10,7 @@ use hookgate_tests::worker::Worker;
 use super::*;
 use crate::payloads::LISTEN;
 use crate::payloads::events::status;
-use crate::remote::site::stand_in;
+use crate::remote::site::emulator;
 use crate::worker::create_table;
 
 const GUIDE: &str = include_str!("../../../../docs/guides/failures.md");
@@ -134,7 +134,7 @@ async fn two_workers_notify_once_with_postgres() {
 
 #[tokio::test]
 async fn two_workers_notify_once_with_dynamodb() {
-    let (endpoint, account) = (stand_in().endpoint(), Aws::account());
+    let (endpoint, account) = (emulator().endpoint(), Aws::account());
     create_table(&endpoint, &account).await;
     let parking = format!(
         "parking = {{ table = 'parking', region = 'eu-central-1', endpoint = '{endpoint}' }}"
@@ -158,7 +158,7 @@ async fn notifications_reach_only_their_subscribers_and_cause_no_others() {
     let down = MockServer::with_status(503).await.unwrap();
     let site = AppSite::new(&[
         QUICK_RETRIES,
-        &world::orders("beta", "orders", "SECRET"),
+        &setup::orders("beta", "orders", "SECRET"),
         &owned_by("acme", &served_by(&rejecting, &routed("app", "", ""))),
         &owned_by("acme", &routed("acme", "", SUBSCRIBE)),
         &owned_by("beta", &routed("beta", "", SUBSCRIBE)),
@@ -171,7 +171,7 @@ async fn notifications_reach_only_their_subscribers_and_cause_no_others() {
     let gateway = site.serve().await;
     send(&gateway, "a1", json!({ "n": 1 })).await;
     send(&gateway, "a2", json!({ "n": 2 })).await;
-    let forged = world::order("beta/orders", "another secret", "b1", "b", "");
+    let forged = setup::order("beta/orders", "another secret", "b1", "b", "");
     for _ in 0..10 {
         assert_eq!(status(&gateway, &forged).await, Some(401));
     }

@@ -31,9 +31,9 @@ const HOSTILE: [(&str, &str); 4] = [
 /// Sends a request such as `GET tenants`, expects success, and returns the body.
 async fn call(gateway: &Gateway, token: &str, line: &str, body: Value) -> Value {
     let request = Signed::api(token, line, body.to_string());
-    let answer = Connection::to(gateway.api.unwrap()).send(&request).await;
-    assert!(answer.is_promise(), "{line}: {answer:?}");
-    serde_json::from_slice(&answer.body).unwrap()
+    let response = Connection::to(gateway.api.unwrap()).send(&request).await;
+    assert!(response.is_success(), "{line}: {response:?}");
+    serde_json::from_slice(&response.body).unwrap()
 }
 
 /// Creates a tenant with a destination for each template. It gets the orders whose customer is its name.
@@ -75,7 +75,7 @@ async fn a_tenants_hostile_templates_park_its_events_while_another_tenant_is_ser
     onboard(&site, &gateway, "wild", &HOSTILE).await;
     let note = "x".repeat(1000);
     let order =
-        |source: &str, id: &str, customer: &str| world::order(source, SECRET, id, customer, &note);
+        |source: &str, id: &str, customer: &str| setup::order(source, SECRET, id, customer, &note);
 
     accept(&gateway, &order("calm/orders", "o1", "other")).await;
     let mut noted = order("calm/orders", "o2", "app");

@@ -102,7 +102,7 @@ async fn a_crash_after_the_last_item_repeats_only_that_item() {
         .await;
     // The gateway may be killed before it responds.
     site.try_run("destinations resume app").await;
-    gateway.ended().await.unwrap();
+    gateway.wait().await.unwrap();
 
     let gateway = site.serve().await;
     site.run("destinations resume app").await;
@@ -131,7 +131,7 @@ async fn each_item_has_its_own_attempts() {
 /// Runs a `hookgate` command of the guide. Builds share their dependencies with the other tests.
 async fn run_line(site: &AppSite, line: &str) {
     let mut command = site.command(line.strip_prefix("hookgate ").unwrap());
-    command.env("CARGO_TARGET_DIR", world::PLUGIN_CRATES);
+    command.env("CARGO_TARGET_DIR", setup::PLUGIN_CRATES);
     cli::expect(&mut command, 0).await;
 }
 

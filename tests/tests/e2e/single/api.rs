@@ -66,9 +66,9 @@ impl Client {
     /// Like [`Self::expect`], with any token and any body.
     async fn send(self, token: &str, line: &str, body: Vec<u8>, status: u16) -> Value {
         let request = Signed::api(token, line, body);
-        let answer = Connection::to(self.0).send(&request).await;
-        let body = serde_json::from_slice(&answer.body).unwrap_or_default();
-        assert_eq!(answer.status, status, "{line}: {body}");
+        let response = Connection::to(self.0).send(&request).await;
+        let body = serde_json::from_slice(&response.body).unwrap_or_default();
+        assert_eq!(response.status, status, "{line}: {body}");
         body
     }
 
@@ -119,7 +119,7 @@ fn destination(application: &Application) -> Value {
 /// Sends an order, and returns the status.
 async fn status(gateway: &Gateway, source: &str, secret: &str, id: &str) -> u16 {
     gateway
-        .status_of(&world::order(source, secret, id, &id[..1], ""))
+        .status_of(&setup::order(source, secret, id, &id[..1], ""))
         .await
 }
 
@@ -152,7 +152,7 @@ async fn a_tenant_is_onboarded_changed_and_kept_across_a_crash() {
             200,
         )
         .await;
-    emptied(&gateway).await;
+    until_drained(&gateway).await;
     gateway.kill().await.unwrap();
 
     let gateway = site.serve().await;

@@ -12,8 +12,8 @@ use super::*;
 #[tokio::test]
 async fn status_shows_sources_queue_destinations_and_parked_keys() {
     let application = Application::start().await;
-    application.mock.refuse("/acme/orders a1", 422);
-    application.mock.refuse("/t19/orders c1", 503);
+    application.mock.reject("/acme/orders a1", 422);
+    application.mock.reject("/t19/orders c1", 503);
     let others: String = (0..20)
         .map(|n| application.tenant(&format!("t{n}"), ""))
         .collect();
@@ -22,9 +22,9 @@ async fn status_shows_sources_queue_destinations_and_parked_keys() {
     for id in ["a1", "a2"] {
         send(&gateway, "acme", id).await;
     }
-    emptied(&gateway).await;
+    until_drained(&gateway).await;
     send(&gateway, "acme", "b1").await;
-    emptied(&gateway).await;
+    until_drained(&gateway).await;
     send(&gateway, "t19", "c1").await;
     gateway.until_dequeued().await;
     until("the totals are read", async || {
@@ -95,13 +95,13 @@ async fn status_shows_sources_queue_destinations_and_parked_keys() {
 #[tokio::test]
 async fn parked_events_are_managed_while_serving_and_after_a_stop() {
     let application = Application::start().await;
-    application.mock.refuse("/acme/orders a1", 422);
+    application.mock.reject("/acme/orders a1", 422);
     let site = SingleSite::new(&application.tenant("acme", ""));
     let gateway = site.serve().await;
     for id in ["a1", "a2", "a3"] {
         send(&gateway, "acme", id).await;
     }
-    emptied(&gateway).await;
+    until_drained(&gateway).await;
     site.logs("(`hookgate parked show`)").await;
     site.expect("parked replay --all", 1, "`hookgate parked show`")
         .await;
@@ -143,7 +143,7 @@ async fn a_new_parking_store_for_a_queue_that_was_consumed_before_is_a_warning()
         }
         let gateway = site.serve().await;
         send(&gateway, "acme", &format!("a{}", fastrand::u64(..))).await;
-        emptied(&gateway).await;
+        until_drained(&gateway).await;
         gateway.terminate().await.unwrap();
         assert_eq!(
             site.log().contains("creating an empty parking store"),
@@ -217,7 +217,7 @@ async fn a_second_worker_on_the_same_parking_store_is_rejected_with_the_reason()
         "second.toml",
         &format!(
             "{}[store]\npath = 'other'\n{}",
-            world::head(),
+            setup::head(),
             application.tenant("acme", "")
         ),
     );
@@ -231,7 +231,7 @@ async fn migrate_prepares_a_database_for_a_tenants_destination_and_for_parking()
         "[databases.main]\nurl = '{}'\n[parking]\ndatabase = 'main'\n{}\
          [tenants.acme.destinations.inbox]\ndatabase = 'main'\n[[tenants.acme.routes]]\nto = ['inbox']\n",
         database.url,
-        world::orders("acme", "orders", "SECRET")
+        setup::orders("acme", "orders", "SECRET")
     ));
     let report = site.run("check", 78).await;
     assert_contains(&report, "tenants.acme.destinations.inbox.database: ");
@@ -242,7 +242,7 @@ async fn migrate_prepares_a_database_for_a_tenants_destination_and_for_parking()
 
     let gateway = site.serve().await;
     send(&gateway, "acme", "a1").await;
-    emptied(&gateway).await;
+    until_drained(&gateway).await;
     assert_eq!(
         database
             .ask("SELECT destination FROM hookgate.processed_events")
@@ -253,7 +253,7 @@ async fn migrate_prepares_a_database_for_a_tenants_destination_and_for_parking()
 }
 
 #[tokio::test]
-async fn idle_database_destinations_hold_no_connections() {
+async fn idle_database_destinations_keep_no_connections() {
     let database = Postgres::shared().database().await.unwrap();
     let tenant = |n| {
         format!(

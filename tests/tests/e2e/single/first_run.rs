@@ -11,7 +11,7 @@ use super::*;
 
 #[tokio::test]
 async fn init_names_the_url_and_the_secret_and_its_route_belongs_to_the_tenant() {
-    let (directory, application) = (world::directory(), Application::start().await);
+    let (directory, application) = (setup::directory(), Application::start().await);
     let at = directory.path();
     let printed = run(
         at,
@@ -33,9 +33,9 @@ async fn init_names_the_url_and_the_secret_and_its_route_belongs_to_the_tenant()
     assert!(!at.join("worker.key").exists());
     let mut text = fs::read_to_string(at.join("hookgate.toml")).unwrap();
     for port in [":8080\"", ":8081\"", ":8082\""] {
-        text = text.replace(port, &format!(":{}\"", world::port()));
+        text = text.replace(port, &format!(":{}\"", setup::port()));
     }
-    text = text.replace("\"compiled\"", &format!("{:?}", world::PLUGIN_CACHE));
+    text = text.replace("\"compiled\"", &format!("{:?}", setup::PLUGIN_CACHE));
     fs::write(at.join("hookgate.toml"), &text).unwrap();
     let report = run(at, "check", 0).await;
     // On some machines, the test's directory is in memory or in a container.
@@ -50,7 +50,7 @@ async fn init_names_the_url_and_the_secret_and_its_route_belongs_to_the_tenant()
     );
     fs::write(
         at.join("hookgate.toml"),
-        text + &world::orders("other", "orders", "SECRET"),
+        text + &setup::orders("other", "orders", "SECRET"),
     )
     .unwrap();
     assert_contains(
@@ -61,7 +61,7 @@ async fn init_names_the_url_and_the_secret_and_its_route_belongs_to_the_tenant()
     let gateway = Gateway::serve(at, &ENVIRONMENT).await;
     send(&gateway, "other", "a1").await;
     run(at, "send shop/stripe", 0).await;
-    emptied(&gateway).await;
+    until_drained(&gateway).await;
     assert_eq!(application.mock.calls(), 1);
     let (headers, _) = application.mock.latest().unwrap();
     assert_eq!(headers["ce-source"], "/shop/stripe");
@@ -74,7 +74,7 @@ async fn init_names_the_url_and_the_secret_and_its_route_belongs_to_the_tenant()
 
 #[tokio::test]
 async fn bad_arguments_are_explained_and_write_nothing() {
-    let directory = world::directory();
+    let directory = setup::directory();
     for (arguments, code, message) in [
         ("--provider strpe", 1, "did you mean `stripe`?"),
         (
@@ -121,9 +121,9 @@ fn providers_without_required_input() -> Vec<Manifest> {
 
 /// Puts the sources that `init` writes for the providers into one file, so that one `check` covers them.
 async fn init_and_check(providers: Vec<Manifest>) {
-    let directory = world::directory();
+    let directory = setup::directory();
     let at = directory.path();
-    let mut all = world::head().replace("directory = \"plugins\"\n", "");
+    let mut all = setup::head().replace("directory = \"plugins\"\n", "");
     for Manifest { name, .. } in providers {
         let url = format!("https://hooks.example.com/in/acme/{name}");
         let command = format!("init --provider {name} --public-url {url} --config {name}.toml");

@@ -72,11 +72,11 @@ async fn a_timeline_follows_an_event_through_parking_and_survives_a_kill() {
     let database = Postgres::shared().database().await.unwrap();
     for history in [SQLITE.to_owned(), in_postgres(&database.url)] {
         let application = Application::start().await;
-        application.mock.object(|body| {
+        application.mock.reject_if(|body| {
             body.starts_with(br#"{"id":"a1""#)
                 .then_some("a bad\x1b[2J order")
         });
-        application.mock.refuse("/acme/orders b1", 400);
+        application.mock.reject("/acme/orders b1", 400);
         let tenant = application
             .tenant("acme", "")
             .replace("options.id", "search = ['/customer']\noptions.id");
@@ -92,7 +92,7 @@ async fn a_timeline_follows_an_event_through_parking_and_survives_a_kill() {
         site.finds("--state parked", &["a1", "b1"]).await;
         site.finds("--state waiting --destination acme/app", &["a2"])
             .await;
-        let webhook = world::order("acme/orders", SECRET, "a1", "a", "");
+        let webhook = setup::order("acme/orders", SECRET, "a1", "a", "");
         gateway.assert_status(&webhook, 200).await;
         assert_eq!(site.found("--field /customer=a").await, ["a1", "a2"]);
         assert_eq!(
@@ -101,7 +101,7 @@ async fn a_timeline_follows_an_event_through_parking_and_survives_a_kill() {
             ["b1"]
         );
 
-        application.mock.heal();
+        application.mock.recover();
         site.run("parked replay --key acme.orders.a", 0).await;
         site.finds("--state delivered", &["a1", "a2", "c1"]).await;
         send(&gateway, "acme", "d1").await;
@@ -233,13 +233,13 @@ async fn bodies_are_exact_and_escaped_and_secrets_are_left_out() {
 
 #[tokio::test]
 async fn rejections_outlast_a_restart_and_a_flood_is_sampled() {
-    let site = SingleSite::new(&(world::orders("acme", "orders", "SECRET") + SQLITE));
+    let site = SingleSite::new(&(setup::orders("acme", "orders", "SECRET") + SQLITE));
     let gateway = site.serve().await;
     for n in 0..100 {
-        let webhook = world::order("acme/orders", "not the secret", &n.to_string(), "a", "");
+        let webhook = setup::order("acme/orders", "not the secret", &n.to_string(), "a", "");
         gateway.assert_status(&webhook, 401).await;
     }
-    let webhook = world::order("acme/unknown", SECRET, "a", "a", "");
+    let webhook = setup::order("acme/unknown", SECRET, "a", "a", "");
     gateway.assert_status(&webhook, 404).await;
     gateway
         .assert_metric("hookgate_history_unsampled_total", 80)
@@ -322,11 +322,11 @@ async fn events_are_delivered_while_the_store_is_unusable_and_the_gap_is_reporte
 
 #[tokio::test]
 async fn a_separate_worker_records_the_events_that_the_gateway_did_not() {
-    let (application, port) = (Application::start().await, world::port());
+    let (application, port) = (Application::start().await, setup::port());
     let listener = format!(
         "[queue.listen]\naddress = '127.0.0.1:{port}'\naccess_keys.worker = 'env:SECRET'\n"
     );
-    let gateway_only = world::orders("acme", "orders", "SECRET") + &listener;
+    let gateway_only = setup::orders("acme", "orders", "SECRET") + &listener;
     let site = SingleSite::new(&gateway_only);
     site.expect("history search", 78, "add a [history] section")
         .await;
@@ -351,7 +351,7 @@ async fn a_separate_worker_records_the_events_that_the_gateway_did_not() {
 
 #[tokio::test]
 async fn follow_prints_each_new_event_once_and_a_backup_has_them() {
-    let site = SingleSite::new(&(world::orders("acme", "orders", "SECRET") + SQLITE));
+    let site = SingleSite::new(&(setup::orders("acme", "orders", "SECRET") + SQLITE));
     let gateway = site.serve().await;
     for id in ["a1", "a2"] {
         send(&gateway, "acme", id).await;
@@ -385,7 +385,7 @@ async fn follow_prints_each_new_event_once_and_a_backup_has_them() {
 
 #[tokio::test]
 async fn check_names_mistakes_in_the_settings() {
-    let source = world::orders("acme", "orders", "SECRET");
+    let source = setup::orders("acme", "orders", "SECRET");
     for (more, code, part) in [
         (
             "search = ['customer']\n[history]",
@@ -427,7 +427,7 @@ async fn waiting_events_follow_changes_of_the_routes() {
     let site = SingleSite::new(&destinations);
     let gateway = site.serve().await;
     for (tenant, id) in [("acme", "a1"), ("beta", "b1")] {
-        old.mock.refuse(&format!("/{tenant}/orders {id}"), 503);
+        old.mock.reject(&format!("/{tenant}/orders {id}"), 503);
         send(&gateway, tenant, id).await;
     }
     gateway.until_dequeued().await;
@@ -442,7 +442,7 @@ async fn waiting_events_follow_changes_of_the_routes() {
         .await;
     // No other destination has taken the place of `beta/app`, so only an operator's retry applies `to = []`.
     assert_eq!(site.found("--state waiting").await, ["b1"]);
-    old.mock.refuse("/beta/orders b1", 422);
+    old.mock.reject("/beta/orders b1", 422);
     site.finds("--state parked", &["b1"]).await;
     site.run("parked retry --all", 0).await;
     site.finds("--state dropped --destination beta/app", &["b1"])

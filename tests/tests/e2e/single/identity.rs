@@ -10,7 +10,7 @@ use super::*;
 const LOST: &str = "is missing or empty";
 
 /// Leaves these events in the backlog of a paused destination, and stops.
-async fn hold(site: &SingleSite, ids: &[&str]) {
+async fn fill_backlog(site: &SingleSite, ids: &[&str]) {
     let gateway = site.serve().await;
     site.run("destinations pause acme/app", 0).await;
     for id in ids {
@@ -59,7 +59,7 @@ async fn a_lost_parking_file_stops_the_start_and_the_commands_until_its_loss_is_
         |site| remove(site, "parking"),
     ];
     for (lose, (id, code)) in losses.into_iter().zip([("a1", 1), ("a2", 78)]) {
-        hold(&site, &[id]).await;
+        fill_backlog(&site, &[id]).await;
         lose(&site);
         site.run("stores accept-loss queue", 0).await;
         site.expect("parked list", code, LOST).await;
@@ -75,11 +75,11 @@ async fn a_lost_parking_file_stops_the_start_and_the_commands_until_its_loss_is_
 async fn new_events_follow_the_backlog_after_the_loss_of_the_queue() {
     let application = Application::start().await;
     let site = SingleSite::new(&application.tenant("acme", ""));
-    hold(&site, &["a1", "a2"]).await;
+    fill_backlog(&site, &["a1", "a2"]).await;
     remove(&site, "data");
     site.run("stores accept-loss parking", 0).await;
     accept_loss(&site, "queue", LOST).await;
-    hold(&site, &["a3"]).await;
+    fill_backlog(&site, &["a3"]).await;
     site.write("data/segments/CHECKPOINT", "");
     site.expect("stores accept-loss queue", 0, "data/lost-")
         .await;
@@ -95,7 +95,10 @@ async fn new_events_follow_the_backlog_after_the_loss_of_the_queue() {
 async fn a_foreign_parking_file_is_used_only_on_request() {
     let application = Application::start().await;
     let [site, other] = [(); 2].map(|()| SingleSite::new(&application.tenant("acme", "")));
-    tokio::join!(hold(&site, &[]), hold(&other, &["a1", "a2"]));
+    tokio::join!(
+        fill_backlog(&site, &[]),
+        fill_backlog(&other, &["a1", "a2"])
+    );
     replace(&site, "parking", other.path());
     accept_loss(&site, "parking", "belongs to another queue").await;
     delivers(&site, &application, &["acme a1", "acme a2", "acme a9"]).await;
@@ -123,12 +126,12 @@ async fn backups_carry_the_identity_and_an_older_copy_is_logged_and_used() {
     site.logs("the embedded queue is older").await;
 
     replace(&site, "parking", &site.path().join("running"));
-    hold(&site, &[]).await;
+    fill_backlog(&site, &[]).await;
     site.logs("the parking store was restored from an older copy")
         .await;
 
     site.write("data/IDENTITY", "damaged");
-    hold(&site, &[]).await;
+    fill_backlog(&site, &[]).await;
     site.logs("IDENTITY in data is damaged").await;
     assert!(!site.run("check", 0).await.contains("warning"));
 }
@@ -140,7 +143,7 @@ async fn a_lost_history_and_payload_directory_are_reported_and_delivery_continue
     let site = SingleSite::new(&format!(
         "[history]\n[payloads]\ndirectory = 'payloads'\n{tenant}"
     ));
-    hold(&site, &[]).await;
+    fill_backlog(&site, &[]).await;
     assert!(!site.run("check", 0).await.contains(LOST));
     remove(&site, "history");
     remove(&site, "payloads");
@@ -162,8 +165,8 @@ async fn separate_roles_notice_the_loss_of_the_store_that_they_use() {
     let site = SingleSite::new(&format!(
         "[queue.listen]\naddress = '127.0.0.1:{}'\naccess_keys.worker = 'env:SECRET'\n\
          [worker]\nadmin_listen = '127.0.0.1:{}'\n[history]\n{}",
-        world::port(),
-        world::port(),
+        setup::port(),
+        setup::port(),
         application.tenant("acme", "")
     ));
     let role = |role| {
@@ -175,7 +178,7 @@ async fn separate_roles_notice_the_loss_of_the_store_that_they_use() {
     assert_contains(&checked, "the parking store is on this machine");
     assert_contains(&checked, "the history is on this machine");
 
-    hold(&site, &["a1", "a2"]).await;
+    fill_backlog(&site, &["a1", "a2"]).await;
     remove(&site, "data");
     site.expect("serve --role gateway", 1, LOST).await;
     site.run("stores accept-loss queue", 0).await;
@@ -231,9 +234,9 @@ mod in_postgres {
         let application = Application::start().await;
         let first = SingleSite::new(&sections(&database.url, &application));
         first.run("migrate", 0).await;
-        hold(&first, &[]).await;
+        fill_backlog(&first, &[]).await;
         let server = database.url.split(['@', '/']).nth(3).unwrap().to_owned();
-        let relay = format!("127.0.0.1:{}", world::port());
+        let relay = format!("127.0.0.1:{}", setup::port());
         let second = SingleSite::new(&sections(
             &database.url.replace(&server, &relay),
             &application,
@@ -247,7 +250,7 @@ mod in_postgres {
             }
         });
         second.logs("belongs to another queue").await;
-        assert_eq!(gateway.ended().await.unwrap().code(), Some(1));
+        assert_eq!(gateway.wait().await.unwrap().code(), Some(1));
     }
 
     #[tokio::test]
@@ -255,14 +258,14 @@ mod in_postgres {
         let database = Postgres::shared().database().await.unwrap();
         let application = Application::start().await;
         let site = SingleSite::new(&application.tenant("acme", ""));
-        hold(&site, &[]).await;
+        fill_backlog(&site, &[]).await;
         site.configure(&sections(&database.url, &application));
         site.run("migrate", 0).await;
         for loss in [
             "TRUNCATE hookgate.backlog_settings",
             "DROP SCHEMA hookgate CASCADE",
         ] {
-            hold(&site, &[]).await;
+            fill_backlog(&site, &[]).await;
             database.ask(loss).await;
             site.expect("serve", 1, LOST).await;
             site.expect("migrate", 1, LOST).await;
@@ -272,7 +275,7 @@ mod in_postgres {
         site.logs("the parking store has changed from a file").await;
         delivers(&site, &application, &["acme a9"]).await;
 
-        let unreachable = format!("postgres://hookgate@127.0.0.1:{}/main", world::port());
+        let unreachable = format!("postgres://hookgate@127.0.0.1:{}/main", setup::port());
         site.configure(&sections(&unreachable, &application));
         send(&site.serve().await, "acme", "b1").await;
     }

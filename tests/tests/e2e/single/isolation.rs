@@ -13,22 +13,22 @@ pub(super) async fn send_distinct(
 ) -> Vec<u16> {
     let (mut connection, mut statuses) = (Connection::to(gateway.ingress), Vec::new());
     for id in ids {
-        let order = world::order(&format!("{tenant}/orders"), SECRET, &id, &id, "");
+        let order = setup::order(&format!("{tenant}/orders"), SECRET, &id, &id, "");
         statuses.push(connection.send(&order).await.status);
     }
     statuses
 }
 
 #[tokio::test]
-async fn a_destination_that_is_down_gone_or_silent_holds_back_no_other_tenant() {
+async fn a_destination_that_is_down_gone_or_silent_blocks_no_other_tenant() {
     for status in [Some(503), Some(410), None] {
         let (failing, healthy) = (Application::start().await, Application::start().await);
         let ids = || (0..EVENTS).map(|n| format!("a{n}"));
         match status {
             Some(status) => {
-                ids().for_each(|id| failing.mock.refuse(&format!("/acme/orders {id}"), status));
+                ids().for_each(|id| failing.mock.reject(&format!("/acme/orders {id}"), status));
             }
-            None => failing.mock.fall_silent_after(Some(0)),
+            None => failing.mock.hang_after(Some(0)),
         }
         let tenants = |more| failing.tenant("acme", more) + &healthy.tenant("beta", "");
         let site = SingleSite::new(&format!(
@@ -49,21 +49,21 @@ async fn a_destination_that_is_down_gone_or_silent_holds_back_no_other_tenant() 
 
         // A restart loses nothing, and counts as no failure.
         gateway.stop().await;
-        failing.mock.heal();
-        failing.mock.fall_silent_after(None);
+        failing.mock.recover();
+        failing.mock.hang_after(None);
         let gateway = site.serve().await;
         if status == Some(410) {
             site.run("destinations resume acme/app", 0).await;
         }
-        emptied(&gateway).await;
+        until_drained(&gateway).await;
         assert_eq!(failing.mock.effects().len(), EVENTS, "{status:?}");
     }
 }
 
 #[tokio::test]
-async fn a_changed_route_takes_the_backlog_along_in_order() {
+async fn a_changed_route_moves_the_backlog_in_order() {
     let (old, new) = (Application::start().await, Application::start().await);
-    old.mock.refuse("/acme/orders a1", 410);
+    old.mock.reject("/acme/orders a1", 410);
     let both = format!(
         "{}[tenants.acme.destinations.new]\nurl = '{}'\nallow_private = true\n\
          [[tenants.acme.routes]]\ntype = 'unused'\nto = ['app', 'new']\n",
@@ -83,6 +83,6 @@ async fn a_changed_route_takes_the_backlog_along_in_order() {
     send(&gateway, "acme", "a4").await;
     new.receives(&["acme a1", "acme a2", "acme a3", "acme a4"])
         .await;
-    emptied(&gateway).await;
+    until_drained(&gateway).await;
     assert_eq!(old.mock.calls(), 0);
 }

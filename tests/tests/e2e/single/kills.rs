@@ -7,7 +7,7 @@ use super::load::{Load, of_key};
 use super::*;
 
 /// The fail points of both halves. An empty name stands for SIGKILL at a random moment.
-const PLACES: [&str; 10] = [
+const FAIL_POINTS: [&str; 10] = [
     "",
     hookgate::failpoint::BEFORE_COMMIT,
     hookgate::failpoint::INSIDE_COMMIT,
@@ -30,35 +30,35 @@ async fn crash_repeatedly(seed: u64) {
     let load = Load::start(&gateway);
     application.mock.until_calls(3 * load::KEYS).await;
     gateway.kill().await.unwrap();
-    let mut places = PLACES;
-    random.shuffle(&mut places);
-    for place in places {
+    let mut points = FAIL_POINTS;
+    random.shuffle(&mut points);
+    for point in points {
         let passes = random.usize(5..40);
-        let failpoints = if place.is_empty() {
+        let failpoints = if point.is_empty() {
             String::new()
         } else {
-            format!("{place}={passes}*off->return")
+            format!("{point}={passes}*off->return")
         };
         // A fail point may be reached before the process is ready.
-        let Ok(mut doomed) =
+        let Ok(mut victim) =
             Gateway::start(site.path(), &[ENVIRONMENT[0], ("FAILPOINTS", &failpoints)]).await
         else {
             continue;
         };
-        load.follow(&doomed);
-        if place.is_empty() {
+        load.follow(&victim);
+        if point.is_empty() {
             let calls = application.mock.calls() + passes;
             application.mock.until_calls(calls).await;
-            doomed.kill().await.unwrap();
+            victim.kill().await.unwrap();
         } else {
-            let ended = tokio::time::timeout(DEADLINE, doomed.ended()).await;
-            assert!(!ended.expect(place).unwrap().success());
+            let exit = tokio::time::timeout(DEADLINE, victim.wait()).await;
+            assert!(!exit.expect(point).unwrap().success());
         }
     }
     gateway = site.serve().await;
     load.follow(&gateway);
     let sent = load.finish().await;
-    emptied(&gateway).await;
+    until_drained(&gateway).await;
     let (effects, called) = (application.mock.effects(), application.mock.called());
     for sent in &sent {
         assert_eq!(&of_key(&effects, sent), sent, "seed {seed}");
@@ -68,12 +68,12 @@ async fn crash_repeatedly(seed: u64) {
         assert_eq!(&requests, sent, "seed {seed}");
     }
     assert_eq!(site.json("status").await["worker"]["parked"]["keys"], 0);
-    world::tell(&format!("effects {} 0 0 0", effects.len()));
+    setup::report(&format!("effects {} 0 0 0", effects.len()));
 }
 
 #[tokio::test]
 async fn no_crash_of_the_single_process_loses_or_reorders_an_event() {
-    let seeds = world::env_number("CHAOS_SINGLE_SEEDS", 1);
+    let seeds = setup::env_number("CHAOS_SINGLE_SEEDS", 1);
     for seed in 0..seeds {
         crash_repeatedly(seed).await;
     }
@@ -101,7 +101,7 @@ async fn a_restart_under_load_repeats_nothing_and_leaves_no_event_hidden() {
         load.follow(&gateway);
     }
     let sent = load.finish().await;
-    emptied(&gateway).await;
+    until_drained(&gateway).await;
     for sent in &sent {
         assert_eq!(&of_key(&application.mock.called(), sent), sent);
     }

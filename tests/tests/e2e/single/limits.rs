@@ -8,7 +8,7 @@ async fn statuses(gateway: &Gateway, tenant: &str, ids: &[&str]) -> Vec<u16> {
 }
 
 fn two_tenants() -> String {
-    world::orders("acme", "orders", "SECRET") + &world::orders("beta", "orders", "SECRET")
+    setup::orders("acme", "orders", "SECRET") + &setup::orders("beta", "orders", "SECRET")
 }
 
 #[tokio::test]
@@ -23,7 +23,7 @@ async fn only_authenticated_new_events_count_against_the_rate_and_a_reload_keeps
     let gateway = site.serve().await;
     let mut connection = Connection::to(gateway.ingress);
     for n in 0..5 {
-        let forged = world::order(
+        let forged = setup::order(
             "acme/orders",
             "not the secret of the provider",
             &format!("f{n}"),
@@ -61,7 +61,7 @@ async fn a_tenants_max_body_applies_to_it_alone() {
         ("acme", 2_000, 413),
         ("beta", 2_000, 202),
     ] {
-        let order = world::order(
+        let order = setup::order(
             &format!("{tenant}/orders"),
             SECRET,
             &size.to_string(),

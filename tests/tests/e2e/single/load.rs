@@ -60,15 +60,15 @@ async fn provide(key: usize, target: watch::Receiver<(SocketAddr, bool)>) -> (us
         if !sends && !is_pending {
             return (key, count);
         }
-        let order = world::order(
+        let order = setup::order(
             "acme/orders",
             SECRET,
             &format!("k{key}-{count}"),
             &format!("k{key}"),
             "",
         );
-        let answer = Connection::to(address).deliver(&order).await;
-        is_pending = !answer.is_ok_and(|answer| answer.is_promise());
+        let response = Connection::to(address).deliver(&order).await;
+        is_pending = !response.is_ok_and(|response| response.is_success());
         count += usize::from(!is_pending);
         tokio::time::sleep(PAUSE).await;
     }

@@ -21,7 +21,7 @@ async fn with_backlog() -> (SingleSite, Application, Gateway) {
     let application = Application::start().await;
     let site = SingleSite::new(&format!(
         "{STORES}listen = '127.0.0.1:{}'\n{}",
-        world::port(),
+        setup::port(),
         application.tenant("acme", "")
     ));
     site.write("encryption.key", KEY);
@@ -37,7 +37,7 @@ async fn with_backlog() -> (SingleSite, Application, Gateway) {
 async fn send_marked(gateway: &Gateway, ids: [&str; 3]) -> Vec<u16> {
     let mut statuses = Vec::new();
     for id in ids {
-        let order = world::order("acme/orders", SECRET, id, "a", &format!("note-{id}"));
+        let order = setup::order("acme/orders", SECRET, id, "a", &format!("note-{id}"));
         statuses.push(gateway.status_of(&order).await);
     }
     statuses
@@ -49,7 +49,7 @@ async fn delivers(site: &SingleSite, application: &Application, expected: &[&str
     assert_eq!(application.mock.calls(), 0);
     site.run("destinations resume acme/app", 0).await;
     application.receives(expected).await;
-    emptied(&gateway).await;
+    until_drained(&gateway).await;
     gateway
 }
 

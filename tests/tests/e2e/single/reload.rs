@@ -25,13 +25,13 @@ async fn two_hundred_reloads_under_load_lose_repeat_and_reorder_nothing() {
         application.mock.until_calls(calls + 1).await;
     }
     let sent = load.finish().await;
-    emptied(&gateway).await;
+    until_drained(&gateway).await;
     for sent in &sent {
         assert_eq!(&of_key(&application.mock.called(), sent), sent);
     }
     assert_eq!(other.mock.calls(), 0);
     send(&gateway, "acme", "z1").await;
-    emptied(&gateway).await;
+    until_drained(&gateway).await;
     assert_eq!(application.mock.latest().unwrap().0["x-version"], "133");
     gateway
         .assert_metric("hookgate_worker_reloads_total{result=\"taken\"}", 200)
@@ -45,7 +45,7 @@ async fn a_reload_starts_the_worker_and_each_tenant_gets_only_its_own_events() {
         Application::start().await,
         Application::start().await,
     ];
-    let site = SingleSite::new(&world::orders("acme", "orders", "SECRET"));
+    let site = SingleSite::new(&setup::orders("acme", "orders", "SECRET"));
     let gateway = site.serve().await;
     send(&gateway, "acme", "a1").await;
     site.expect("destinations list", 1, "this process runs no worker")
@@ -61,7 +61,7 @@ async fn a_reload_starts_the_worker_and_each_tenant_gets_only_its_own_events() {
         "[destinations.audit]\nurl = '{}'\nallow_private = true\n[[routes]]\nto = ['audit']\n",
         audit.url
     );
-    emptied(&gateway).await;
+    until_drained(&gateway).await;
     assert!(
         site.reload(
             &gateway,
@@ -79,7 +79,7 @@ async fn a_reload_starts_the_worker_and_each_tenant_gets_only_its_own_events() {
         "an idle destination has series: {metrics}"
     );
     send(&gateway, "beta", "b1").await;
-    emptied(&gateway).await;
+    until_drained(&gateway).await;
     second.receives(&["beta b1"]).await;
     audit.receives(&["beta b1"]).await;
     first.receives(&["acme a1"]).await;
@@ -95,7 +95,7 @@ async fn a_reload_starts_the_worker_and_each_tenant_gets_only_its_own_events() {
 #[tokio::test]
 async fn events_that_wait_for_a_removed_destination_are_parked_with_that_reason() {
     let application = Application::start().await;
-    application.mock.refuse("/acme/orders a1", 503);
+    application.mock.reject("/acme/orders a1", 503);
     let site = SingleSite::new(&application.tenant("acme", ""));
     let gateway = site.serve().await;
     for id in ["a1", "a2"] {
@@ -103,10 +103,10 @@ async fn events_that_wait_for_a_removed_destination_are_parked_with_that_reason(
     }
     site.logs("an attempt failed").await;
     assert!(
-        site.reload(&gateway, &world::orders("acme", "orders", "SECRET"))
+        site.reload(&gateway, &setup::orders("acme", "orders", "SECRET"))
             .await
     );
-    emptied(&gateway).await;
+    until_drained(&gateway).await;
     let shown = site.run("parked show", 0).await;
     assert_contains(
         &shown,
@@ -114,7 +114,7 @@ async fn events_that_wait_for_a_removed_destination_are_parked_with_that_reason(
     );
     assert_contains(&shown, "503");
 
-    application.mock.heal();
+    application.mock.recover();
     assert!(site.reload(&gateway, &application.tenant("acme", "")).await);
     site.expect("parked replay --all", 0, "1 of 1 key unparked")
         .await;
@@ -137,14 +137,14 @@ async fn an_attempt_in_flight_finishes_although_its_destination_is_removed() {
     let (mut connection, _) = listener.accept().await.unwrap();
     while connection.read_u8().await.unwrap() != b'}' {}
     assert!(
-        site.reload(&gateway, &world::orders("acme", "orders", "SECRET"))
+        site.reload(&gateway, &setup::orders("acme", "orders", "SECRET"))
             .await
     );
     connection
         .write_all(b"HTTP/1.1 204 No Content\r\n\r\n")
         .await
         .unwrap();
-    emptied(&gateway).await;
+    until_drained(&gateway).await;
     gateway
         .assert_metric("hookgate_worker_events_total{outcome=\"done\"}", 1)
         .await;
@@ -154,7 +154,7 @@ async fn an_attempt_in_flight_finishes_although_its_destination_is_removed() {
 #[tokio::test]
 async fn a_paused_destination_stays_paused_when_its_settings_change() {
     let (gone, successor) = (Application::start().await, Application::start().await);
-    gone.mock.refuse("/acme/orders a1", 410);
+    gone.mock.reject("/acme/orders a1", 410);
     let site = SingleSite::new(&gone.tenant("acme", ""));
     let gateway = site.serve().await;
     for id in ["a1", "a2"] {
@@ -229,7 +229,7 @@ async fn events_wait_for_a_missing_secret_and_each_new_value_of_its_file_is_used
 }
 
 #[tokio::test]
-async fn a_bad_change_is_rejected_whole_and_the_old_configuration_keeps_running() {
+async fn a_bad_change_is_rejected_entirely_and_the_old_configuration_keeps_running() {
     let (old, new) = (Application::start().await, Application::start().await);
     let mut site = SingleSite::new(&old.tenant("acme", ""));
     let gateway = site.serve().await;
@@ -284,23 +284,23 @@ async fn a_bad_change_is_rejected_whole_and_the_old_configuration_keeps_running(
 }
 
 #[tokio::test]
-async fn a_corrected_route_takes_waiting_events_away_from_the_wrong_tenants_destination() {
+async fn a_corrected_route_moves_waiting_events_away_from_the_wrong_tenants_destination() {
     let [audit, wrong, right] = [
         Application::start().await,
         Application::start().await,
         Application::start().await,
     ];
-    wrong.mock.refuse("/beta/orders b1", 410);
+    wrong.mock.reject("/beta/orders b1", 410);
     let global = |tenant| {
         format!(
             "{}[destinations.audit]\nurl = '{}'\nallow_private = true\n[destinations.app]\nurl = '{}'\nallow_private = true\n\
              [[routes]]\nto = ['audit']\n[[routes]]\ntenant = '{tenant}'\nto = ['app']\n",
-            world::orders("acme", "orders", "SECRET"),
+            setup::orders("acme", "orders", "SECRET"),
             audit.url,
             wrong.url
         )
     };
-    let site = SingleSite::new(&(global("*") + &world::orders("beta", "orders", "SECRET")));
+    let site = SingleSite::new(&(global("*") + &setup::orders("beta", "orders", "SECRET")));
     let gateway = site.serve().await;
     for id in ["b1", "b2"] {
         send(&gateway, "beta", id).await;
@@ -310,7 +310,7 @@ async fn a_corrected_route_takes_waiting_events_away_from_the_wrong_tenants_dest
         site.reload(&gateway, &(global("acme") + &right.tenant("beta", "")))
             .await
     );
-    emptied(&gateway).await;
+    until_drained(&gateway).await;
     right.receives(&["beta b1", "beta b2"]).await;
     audit.receives(&["beta b1", "beta b2"]).await;
     assert_eq!(wrong.mock.calls(), 0);

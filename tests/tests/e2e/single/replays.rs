@@ -175,8 +175,8 @@ async fn a_failure_stops_its_key_in_the_job_and_parks_nothing() {
     let gateway = site.serve().await;
     site.deliver(&gateway, &["a1", "a2", "a3", "b1", "b2", "c1", "c2"])
         .await;
-    application.mock.refuse("/acme/orders a2", 410);
-    application.mock.refuse("/acme/orders b1", 500);
+    application.mock.reject("/acme/orders a2", 410);
+    application.mock.reject("/acme/orders b1", 500);
     let report = site.run("history replay --all", 1).await;
     for part in [
         "delivered 3\nfailed    2\nblocked   2, ",
@@ -197,7 +197,7 @@ async fn a_failure_stops_its_key_in_the_job_and_parks_nothing() {
 }
 
 #[tokio::test]
-async fn a_paused_or_unavailable_destination_holds_up_only_its_own_events() {
+async fn a_paused_or_unavailable_destination_blocks_only_its_own_events() {
     let application = Application::start().await;
     let site = SingleSite::new(
         &(application.tenant("acme", "") + &application.tenant("beta", "") + SQLITE),
@@ -244,14 +244,14 @@ async fn a_paused_or_unavailable_destination_holds_up_only_its_own_events() {
     let _gateway = site.serve().await;
     site.job_has(1, "/waiting_for", json!(["acme/app"])).await;
     assert_eq!(application.ids_after(3), ["b1", "b1"]);
-    application.mock.refuse("/acme/orders a1", 503);
+    application.mock.reject("/acme/orders a1", 503);
     site.run("destinations resume acme/app", 0).await;
     until(
         "there have been more failures than `retry.attempts`",
         async || site.outline("a1").await.matches("replay-failed").count() > 8,
     )
     .await;
-    application.mock.heal();
+    application.mock.recover();
     site.expect(
         "replays show 1 --follow",
         0,
@@ -275,7 +275,7 @@ async fn a_worker_sends_a_tenants_destination_no_event_of_another_tenant() {
     gateway.stop().await;
 
     // With this configuration, the command does not know the destination's tenant, so the job selects both events.
-    site.configure(&(world::orders("acme", "orders", "SECRET") + SQLITE));
+    site.configure(&(setup::orders("acme", "orders", "SECRET") + SQLITE));
     site.run("history replay --all --to acme/app --detach", 0)
         .await;
     site.configure(&tenants);
@@ -306,7 +306,7 @@ async fn a_database_skips_replayed_events_unless_they_have_new_keys() {
     let site = SingleSite::new(&format!(
         "{}{}[destinations.inbox]\ndatabase = 'main'\ninbox = true\n[[routes]]\nto = ['inbox']\n\
          [destinations.guarded]\ndatabase = 'main'\ninbox = true\nfirst_sequence = 1\n[[routes]]\ntype = 'other'\nto = ['guarded']\n",
-        world::orders("acme", "orders", "SECRET"),
+        setup::orders("acme", "orders", "SECRET"),
         in_postgres(&database.url)
     ));
     site.run("migrate", 0).await;
@@ -339,13 +339,13 @@ async fn a_database_skips_replayed_events_unless_they_have_new_keys() {
 
 #[tokio::test]
 async fn a_separate_worker_runs_the_jobs_for_its_destinations() {
-    let (application, port) = (Application::start().await, world::port());
+    let (application, port) = (Application::start().await, setup::port());
     let listener = format!(
         "[queue.listen]\naddress = '127.0.0.1:{port}'\naccess_keys.worker = 'env:SECRET'\n"
     );
     let site = SingleSite::new(
-        &(world::orders("acme", "orders", "SECRET")
-            + &world::orders("beta", "orders", "SECRET")
+        &(setup::orders("acme", "orders", "SECRET")
+            + &setup::orders("beta", "orders", "SECRET")
             + &listener
             + SQLITE),
     );

@@ -5,7 +5,7 @@ use hookgate_backends::postgres::Postgres;
 use hookgate_tests::worker::Worker;
 
 use super::*;
-use crate::remote::site::{Kind, Site as RemoteSite};
+use crate::remote::site::{RemoteSite, StoreKind};
 
 fn role(directory: &Path, role: &str) -> tokio::process::Command {
     let mut command = gateway::command(directory);
@@ -19,8 +19,8 @@ async fn each_role_runs_its_half_without_the_secrets_of_the_other() {
     let listeners = format!(
         "[queue.listen]\naddress = '127.0.0.1:{}'\naccess_keys.worker = 'file:worker.key'\n\
          [worker]\nadmin_listen = '127.0.0.1:{}'\n",
-        world::port(),
-        world::port()
+        setup::port(),
+        setup::port()
     );
     let secret = "secret_headers.x-key = 'env:APPLICATION'";
     let site = SingleSite::new(&old.tenant("acme", secret));
@@ -96,7 +96,7 @@ async fn each_role_runs_its_half_without_the_secrets_of_the_other() {
 async fn the_worker_reads_sqs_in_the_gateways_process_and_in_its_own() {
     for first_role in ["all", "gateway"] {
         let (remote, application) = (
-            RemoteSite::new(Kind::DynamoDb).await,
+            RemoteSite::new(StoreKind::DynamoDb).await,
             Application::start().await,
         );
         let sections = format!(
@@ -136,7 +136,7 @@ async fn a_chosen_tenant_has_a_separate_sqs_queue_and_a_gateway_reads_the_backlo
          [queue.sqs.separate.large]\nurl = '{at}/000000000000/large.fifo'\ntenants = ['beta']\n\
          [worker]\nadmin_listen = '127.0.0.1:{}'\n[parking]\ndatabase = 'main'\n[databases.main]\nurl = '{}'\n\
          [limits]\nmax_backlog = 2\n{}{}",
-        world::port(),
+        setup::port(),
         database.url,
         application.tenant("acme", ""),
         application.tenant("beta", "")
@@ -185,7 +185,7 @@ async fn a_gateway_without_the_secret_of_the_parking_store_serves_and_reports_st
     let site = SingleSite::new(&format!(
         "[queue.listen]\naddress = '127.0.0.1:{}'\naccess_keys.worker = 'file:worker.key'\n\
          [parking]\ndatabase = 'main'\n[databases.main]\nurl = 'env:NOT_SET'\n{}",
-        world::port(),
+        setup::port(),
         Application::start().await.tenant("acme", "")
     ));
     site.write("worker.key", "an access key of the tests");

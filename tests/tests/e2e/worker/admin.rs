@@ -63,14 +63,14 @@ async fn with_a_token_only_health_checks_work_without_it_and_commands_send_it() 
     .await;
 
     assert_contains(
-        &said(site.path(), "destinations list", 0).await,
+        &run_cli(site.path(), "destinations list", 0).await,
         "effects  active",
     );
-    said(site.path(), "parked list", 0).await;
+    run_cli(site.path(), "parked list", 0).await;
     std::fs::remove_file(site.path().join("admin.token")).expect("the file");
-    said(site.path(), "health", 0).await;
+    run_cli(site.path(), "health", 0).await;
     assert_contains(
-        &said(site.path(), "destinations list", 78).await,
+        &run_cli(site.path(), "destinations list", 78).await,
         "admin.token",
     );
     assert!(!site.log().contains(TOKEN));
@@ -80,7 +80,7 @@ async fn with_a_token_only_health_checks_work_without_it_and_commands_send_it() 
 async fn a_short_token_is_a_configuration_error() {
     let site = site_with_token("too-short").await;
     for command in ["check --offline", "run"] {
-        let output = said(site.path(), command, 78).await;
+        let output = run_cli(site.path(), command, 78).await;
         assert_contains(&output, "admin.token");
         assert_contains(&output, "at least 16");
         assert!(!output.contains("too-short"), "{output}");
@@ -124,7 +124,7 @@ async fn host_names_are_checked_only_if_some_are_configured_and_never_for_monito
 
 #[tokio::test]
 async fn both_programs_read_both_log_variables_and_prefer_their_released_one() {
-    let directory = world::directory();
+    let directory = setup::directory();
     let gateway = hookgate_tests::gateway::command as fn(&Path) -> _;
     for (program, preferred, other) in [
         (gateway, "RUST_LOG", "HOOKGATE_LOG"),
@@ -144,7 +144,7 @@ async fn both_programs_read_both_log_variables_and_prefer_their_released_one() {
 
 #[tokio::test]
 async fn a_relay_requires_its_token_too() {
-    let directory = world::directory();
+    let directory = setup::directory();
     let config = "[outbox]\ndatabase = 'main'\n[databases.main]\nurl = 'postgres://relay@127.0.0.1:1/shop'\n\
         [destinations.app]\nurl = 'http://127.0.0.1:1/'\nallow_private = true\n\
         [admin]\nlisten = '127.0.0.1:0'\ntoken = 'env:TOKEN'\n";

@@ -70,7 +70,7 @@ impl FanOut {
             for key in (0..KEYS).map(key) {
                 let id = format!("{key}{number}");
                 if number == self.sent {
-                    self.site.destination.refuse(&format!("{SOURCE}{id}"), 503);
+                    self.site.destination.reject(&format!("{SOURCE}{id}"), 503);
                 }
                 assert_eq!(self.site.consumed.deliver(&id, &key).await, 202);
             }
@@ -87,10 +87,10 @@ impl FanOut {
 
     /// Asserts that both destinations have received every event in order. A kill may repeat a request back to back.
     async fn expect_everything_in_order(&self) {
-        self.site.destination.heal();
+        self.site.destination.recover();
         let total = KEYS * self.sent;
         self.site.processed(total).await;
-        self.site.emptied().await;
+        self.site.until_drained().await;
         for destination in [&self.site.destination, &self.healthy] {
             for key in (0..KEYS).map(|n| format!("{SOURCE}{}", key(n))) {
                 let mut called = destination.called();
@@ -103,7 +103,7 @@ impl FanOut {
             self.site.json("parked list").await["keys"],
             Value::Array(vec![])
         );
-        world::tell(&format!("effects {} 0 0 0", 2 * total));
+        setup::report(&format!("effects {} 0 0 0", 2 * total));
     }
 }
 
@@ -111,36 +111,36 @@ impl FanOut {
 async fn kill_everywhere(parking: Parking, seed: u64) {
     let site = WorkerSite::parking(parking, "[queue.embedded]\nmax_receives = 100\n").await;
     let (mut all, mut random) = (FanOut::new(site).await, fastrand::Rng::with_seed(seed));
-    for place in at::BACKLOG.iter().copied() {
-        let is_draining = [at::AFTER_DRAIN, at::AFTER_REMOVE].contains(&place);
-        if place == at::AFTER_REROUTE {
+    for point in at::BACKLOG.iter().copied() {
+        let is_draining = [at::AFTER_DRAIN, at::AFTER_REMOVE].contains(&point);
+        if point == at::AFTER_REROUTE {
             // Events that were still in the queue would go straight to the new destination.
             let worker = all.site.worker("").await;
-            all.site.dequeued().await;
+            all.site.until_dequeued().await;
             worker.terminate().await.expect("it ends");
             all.route_to_successor();
         }
         all.send_round().await;
-        let failpoint = format!("{place}={}*off->return", random.usize(..=MAX_PASSES));
-        let doomed = std::cell::RefCell::new(all.site.worker(&failpoint).await);
+        let failpoint = format!("{point}={}*off->return", random.usize(..=MAX_PASSES));
+        let victim = std::cell::RefCell::new(all.site.worker(&failpoint).await);
         let other = match parking {
             Parking::File => None,
             _ => Some(all.site.second_worker(&failpoint).await),
         };
         let other = std::cell::RefCell::new(other);
-        let has_ended = || {
-            doomed.borrow_mut().has_ended()
-                || other.borrow_mut().as_mut().is_some_and(Worker::has_ended)
+        let has_exited = || {
+            victim.borrow_mut().has_exited()
+                || other.borrow_mut().as_mut().is_some_and(Worker::has_exited)
         };
         if is_draining {
             // With fewer entries, both workers could drain them without being killed.
             let is_ready =
-                || async { has_ended() || all.backlog_size("effects").await > 2 * MAX_PASSES };
+                || async { has_exited() || all.backlog_size("effects").await > 2 * MAX_PASSES };
             until_within(PARKING_DEADLINE, "a backlog", is_ready).await;
-            all.site.destination.heal();
+            all.site.destination.recover();
         }
-        until_within(PARKING_DEADLINE, place, || async { has_ended() }).await;
-        for survivor in other.into_inner().into_iter().chain([doomed.into_inner()]) {
+        until_within(PARKING_DEADLINE, point, || async { has_exited() }).await;
+        for survivor in other.into_inner().into_iter().chain([victim.into_inner()]) {
             survivor.terminate().await.expect("it ends");
         }
     }
@@ -150,8 +150,8 @@ async fn kill_everywhere(parking: Parking, seed: u64) {
         _ => Some(all.site.second_worker("").await),
     };
     // No worker saw the route change, so the entries were copied to `next` and have also stayed.
-    all.site.destination.heal();
-    all.site.emptied().await;
+    all.site.destination.recover();
+    all.site.until_drained().await;
     all.site
         .json("parked drop --all --destination effects")
         .await;
@@ -160,7 +160,7 @@ async fn kill_everywhere(parking: Parking, seed: u64) {
 
 #[allow(clippy::print_stdout, reason = "the seed of a run that fails")]
 async fn kill_with_each_seed(parking: Parking) {
-    let seeds = world::env_number("CHAOS_BACKLOG_SEEDS", 1);
+    let seeds = setup::env_number("CHAOS_BACKLOG_SEEDS", 1);
     for seed in 1..=seeds {
         println!("{parking:?}: seed {seed} of {seeds}");
         Box::pin(kill_everywhere(parking, seed)).await;
@@ -193,9 +193,9 @@ async fn the_backlog_of_a_shared_store_begins_with_migrate_and_is_emptied_for_a_
             .contains("the backlog is off")
     );
     let worker = all.site.worker("").await;
-    all.site.refuse("p0", 422);
+    all.site.reject("p0", 422);
     all.site.consumed.accept(&["p0"]).await;
-    all.site.dequeued().await;
+    all.site.until_dequeued().await;
     all.send_round().await;
     all.site.logs("503 Service Unavailable").await;
     assert!(!all.site.destinations().await.contains("in the backlog"));
@@ -213,19 +213,19 @@ async fn the_backlog_of_a_shared_store_begins_with_migrate_and_is_emptied_for_a_
     worker.terminate().await.unwrap();
     let _worker = all.site.worker("").await;
     all.site.consumed.accept(&["p1"]).await;
-    all.site.dequeued().await;
+    all.site.until_dequeued().await;
     let parked = all.site.json("parked list").await;
     assert_eq!(
         (&parked["keys"][0]["first"], &parked["keys"][0]["events"]),
         (&"p0".into(), &2.into())
     );
 
-    let refused = all.site.run("migrate --revert", 1).await;
-    assert_contains(&refused, "the backlog was turned off");
-    assert_contains(&refused, "the backlog still has");
+    let rejected = all.site.run("migrate --revert", 1).await;
+    assert_contains(&rejected, "the backlog was turned off");
+    assert_contains(&rejected, "the backlog still has");
     // New events of these keys still go behind their backlogs.
     all.send_round().await;
-    all.site.dequeued().await;
+    all.site.until_dequeued().await;
     all.site.run("parked drop --all", 0).await;
     all.expect_everything_in_order().await;
     assert_eq!(
@@ -242,7 +242,7 @@ async fn workers_with_different_routes_lose_no_event() {
     all.site.edit("[admin]", "[reload]\nwatch = '0s'\n[admin]");
     let old = all.site.worker("").await;
     all.send_round().await;
-    all.site.dequeued().await;
+    all.site.until_dequeued().await;
     all.site
         .edit("['effects', 'healthy']", "['next', 'healthy']");
     let _new = all.site.second_worker("").await;
@@ -251,12 +251,12 @@ async fn workers_with_different_routes_lose_no_event() {
     })
     .await;
     all.send_round().await;
-    all.site.dequeued().await;
+    all.site.until_dequeued().await;
     old.stop().await;
 
     let _restarted = all.site.worker("").await;
-    all.site.destination.heal();
-    all.site.emptied().await;
+    all.site.destination.recover();
+    all.site.until_drained().await;
     for destination in [&all.site.destination, &all.healthy] {
         assert_eq!(destination.effects().len(), KEYS * all.sent);
     }
@@ -274,7 +274,7 @@ async fn a_worker_closes_its_circuit_when_another_has_drained_the_backlog() {
         first.until_page("/metrics", &line).await;
     };
     shows(1).await;
-    all.site.destination.heal();
+    all.site.destination.recover();
     let _second = all.site.second_worker("").await;
     all.expect_everything_in_order().await;
     shows(0).await;
@@ -284,11 +284,11 @@ async fn a_worker_closes_its_circuit_when_another_has_drained_the_backlog() {
 async fn a_key_is_parked_replayed_and_dropped_for_one_destination_alone() {
     let all = FanOut::new(WorkerSite::new("").await).await;
     let (site, healthy) = (&all.site, &all.healthy);
-    site.refuse("a0", 422);
-    healthy.refuse(&format!("{SOURCE}a1"), 422);
+    site.reject("a0", 422);
+    healthy.reject(&format!("{SOURCE}a1"), 422);
     site.consumed.accept(&["a0", "a1", "a2"]).await;
     let _worker = site.worker("").await;
-    site.emptied().await;
+    site.until_drained().await;
     for (filter, first, events) in [
         ("", "a0", 5),
         (" --destination effects", "a0", 3),
@@ -301,7 +301,7 @@ async fn a_key_is_parked_replayed_and_dropped_for_one_destination_alone() {
             (&first.into(), &events.into())
         );
     }
-    site.destination.heal();
+    site.destination.recover();
     site.run("replay --destination effects", 0).await;
     assert_eq!(site.effects_of("a"), numbered("a", 3));
     site.run("parked drop --destination healthy", 0).await;

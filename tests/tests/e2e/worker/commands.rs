@@ -13,19 +13,19 @@ use super::*;
 use crate::consume::ENVIRONMENT;
 
 #[tokio::test]
-async fn a_worker_says_what_is_wrong_with_its_configuration_and_exits_with_78() {
+async fn a_worker_reports_configuration_errors_and_exits_with_78() {
     let site = WorkerSite::new("").await;
     let checked = worker::run(site.path(), &["check"]).await.expect("it runs");
     assert!(checked.status.success(), "{checked:?}");
     site.write("access.key", "another-secret-of-the-tests");
-    let refused = worker::run(site.path(), &["check"]).await.expect("it runs");
-    let said = String::from_utf8_lossy(&refused.stderr).into_owned();
-    assert_eq!(refused.status.code(), Some(78));
-    assert_contains(&said, "SignatureDoesNotMatch");
-    assert_contains(&said, "hint:");
+    let rejected = worker::run(site.path(), &["check"]).await.expect("it runs");
+    let output = String::from_utf8_lossy(&rejected.stderr).into_owned();
+    assert_eq!(rejected.status.code(), Some(78));
+    assert_contains(&output, "SignatureDoesNotMatch");
+    assert_contains(&output, "hint:");
     site.write("worker.toml", "[queue]\nurl = 1\n");
-    let refused = worker::run(site.path(), &["run"]).await.expect("it runs");
-    assert_eq!(refused.status.code(), Some(78));
+    let rejected = worker::run(site.path(), &["run"]).await.expect("it runs");
+    assert_eq!(rejected.status.code(), Some(78));
     let none = worker::run(site.path(), &["parked", "drop"])
         .await
         .expect("it runs");
@@ -33,49 +33,49 @@ async fn a_worker_says_what_is_wrong_with_its_configuration_and_exits_with_78() 
 }
 
 #[tokio::test]
-async fn health_asks_the_worker_that_runs_and_needs_nothing_but_its_address() {
+async fn health_queries_the_running_worker_and_needs_only_its_address() {
     let site = WorkerSite::new("").await;
-    let asked = || worker::run(site.path(), &["health"]);
-    let none = asked().await.expect("it runs");
+    let request = || worker::run(site.path(), &["health"]);
+    let none = request().await.expect("it runs");
     assert_eq!(none.status.code(), Some(1));
-    let said = String::from_utf8_lossy(&none.stderr).into_owned();
-    assert_contains(&said, "cannot reach the worker");
-    assert_contains(&said, "hint:");
+    let output = String::from_utf8_lossy(&none.stderr).into_owned();
+    assert_contains(&output, "cannot reach the worker");
+    assert_contains(&output, "hint:");
     let worker = site.worker("").await;
     until("it lives", || async {
-        let told = asked().await.expect("it runs");
-        told.status.success() && told.stdout == b"ok\n"
+        let reported = request().await.expect("it runs");
+        reported.status.success() && reported.stdout == b"ok\n"
     })
     .await;
     std::fs::remove_file(site.path().join("access.key")).expect("a file");
     let config = site.read("worker.toml");
     let mut command = worker::command(site.path());
     command.args(["health", "--config", "env:WORKER_CONFIG"]);
-    let told = command.env("WORKER_CONFIG", config).output().await;
-    assert_eq!(told.expect("it runs").stdout, b"ok\n");
+    let reported = command.env("WORKER_CONFIG", config).output().await;
+    assert_eq!(reported.expect("it runs").stdout, b"ok\n");
     worker.stop().await;
 }
 
 #[tokio::test]
 async fn check_compares_the_queues_count_of_receives() {
     for (consumed, count) in [
-        (Consumed::start("").await, 5),
-        (Consumed::at_stand_in("").await, 3),
+        (QueueSite::start("").await, 5),
+        (QueueSite::on_sqs("").await, 3),
     ] {
         let site = WorkerSite::beside(consumed, Parking::TableWithoutBacklog).await;
         create_table(&site.dynamodb, &site.account).await;
-        let told = site.run("check", 0).await;
+        let reported = site.run("check", 0).await;
         let expected = format!(
             "worker.toml:2: warning: queue: a message becomes a dead letter after {count} receives"
         );
-        assert_contains(&told, &expected);
+        assert_contains(&reported, &expected);
     }
     // With a backlog, waiting uses no receives.
     let site = WorkerSite::new("").await;
-    assert_eq!(said(site.path(), "check", 0).await, "ok\n");
+    assert_eq!(run_cli(site.path(), "check", 0).await, "ok\n");
     site.edit("dead_letters", "#");
     assert_contains(
-        &said(site.path(), "check", 0).await,
+        &run_cli(site.path(), "check", 0).await,
         "this queue's dead letters will not be moved to the parking store",
     );
 }
@@ -103,8 +103,8 @@ async fn a_worker_at_an_empty_queue_is_ready_before_a_long_poll_ends_and_logs_js
 }
 
 /// Starts a gateway and writes the actual port of its queue listener into its `hookgate.toml`.
-async fn with_its_port_written() -> Consumed {
-    let embedded = Consumed::start("").await;
+async fn with_its_port_written() -> QueueSite {
+    let embedded = QueueSite::start("").await;
     let address = format!("address = \"{}", embedded.queue());
     files::edit(
         &embedded.directory.path().join("hookgate.toml"),
@@ -116,27 +116,24 @@ async fn with_its_port_written() -> Consumed {
 
 #[tokio::test]
 async fn a_url_alone_brings_the_events_of_either_queue_and_commands_find_that_worker() {
-    for consumed in [
-        with_its_port_written().await,
-        Consumed::at_stand_in("").await,
-    ] {
+    for consumed in [with_its_port_written().await, QueueSite::on_sqs("").await] {
         let site = WorkerSite::beside(consumed, Parking::File).await;
         let (here, url) = (
             site.consumed.directory.path(),
             site.url.replace("127.0.0.1", "localhost"),
         );
-        site.refuse("a1", 400);
+        site.reject("a1", 400);
         site.consumed.accept(&["a0", "a1", "a2"]).await;
         let worker = Worker::start_with(here, &["--to", &url], &ENVIRONMENT)
             .await
             .unwrap();
-        site.emptied().await;
+        site.until_drained().await;
         assert_contains(
-            &said(here, "parked list", 0).await,
+            &run_cli(here, "parked list", 0).await,
             "a1  app  400 Bad Request",
         );
-        site.destination.heal();
-        said(here, "parked retry --all", 0).await;
+        site.destination.recover();
+        run_cli(here, "parked retry --all", 0).await;
         until("all have their effect", || async {
             site.effects_of("a") == numbered("a", 3)
         })
@@ -144,20 +141,23 @@ async fn a_url_alone_brings_the_events_of_either_queue_and_commands_find_that_wo
         worker.stop().await;
         let log = std::fs::read_to_string(here.join("worker.log")).unwrap();
         assert_contains(&log, "delivered id=\"a0\"");
-        assert_contains(&said(here, "destinations list", 1).await, "no worker");
+        assert_contains(&run_cli(here, "destinations list", 1).await, "no worker");
     }
 }
 
 #[tokio::test]
-async fn each_secret_of_the_command_line_signs_and_one_typed_there_is_refused_unquoted() {
+async fn each_secret_of_the_command_line_signs_and_one_typed_there_is_rejected_unquoted() {
     let (new, old) = (
         "the-new-secret-of-the-tests",
         "\u{feff}the-old-secret-of-the-tests",
     );
     let site = WorkerSite::beside(with_its_port_written().await, Parking::File).await;
     let here = site.consumed.directory.path();
-    let told = said(here, &format!("run --to {} --secret {new}", site.url), 78).await;
-    assert!(told.contains("`env:NAME`") && !told.contains(new), "{told}");
+    let reported = run_cli(here, &format!("run --to {} --secret {new}", site.url), 78).await;
+    assert!(
+        reported.contains("`env:NAME`") && !reported.contains(new),
+        "{reported}"
+    );
 
     std::fs::write(here.join("old.key"), format!("{old}\r\n")).unwrap();
     site.consumed.accept(&["a0"]).await;
@@ -170,7 +170,7 @@ async fn each_secret_of_the_command_line_signs_and_one_typed_there_is_refused_un
     let environment = [ENVIRONMENT.as_slice(), &[("NEW", new)]].concat();
     let worker = Worker::start_with(here, &arguments, &environment).await;
     let _worker = worker.unwrap();
-    site.emptied().await;
+    site.until_drained().await;
 
     let (headers, body) = site.destination.latest().unwrap();
     let [id, at] = ["webhook-id", "webhook-timestamp"].map(|name| headers[name].as_bytes());
@@ -189,19 +189,22 @@ async fn each_secret_of_the_command_line_signs_and_one_typed_there_is_refused_un
 
 #[tokio::test]
 async fn a_missing_file_or_section_is_named() {
-    let (directory, run) = (world::directory(), "run --to http://localhost:1/");
+    let (directory, run) = (setup::directory(), "run --to http://localhost:1/");
     let here = directory.path();
     assert_contains(
-        &said(here, "run", 78).await,
+        &run_cli(here, "run", 78).await,
         "use `--to URL` in a directory that has a hookgate.toml",
     );
-    assert_contains(&said(here, run, 78).await, "there is no hookgate.toml here");
-    std::fs::write(here.join("hookgate.toml"), world::head()).unwrap();
+    assert_contains(
+        &run_cli(here, run, 78).await,
+        "there is no hookgate.toml here",
+    );
+    std::fs::write(here.join("hookgate.toml"), setup::head()).unwrap();
     for command in ["parked show", "replay --all", "destinations list"] {
-        let told = said(here, command, 78).await;
-        assert_contains(&told, "nor a worker's parking/ here\nhint: run this in");
+        let reported = run_cli(here, command, 78).await;
+        assert_contains(&reported, "nor a worker's parking/ here\nhint: run this in");
     }
-    assert_contains(&said(here, run, 78).await, "[queue.listen] is missing");
+    assert_contains(&run_cli(here, run, 78).await, "[queue.listen] is missing");
 }
 
 #[tokio::test]

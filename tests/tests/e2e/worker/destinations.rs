@@ -4,20 +4,20 @@ use super::*;
 
 #[tokio::test]
 async fn a_410_pauses_its_destination_across_restarts_until_it_is_resumed() {
-    for consumed in [Consumed::start("").await, Consumed::at_stand_in("").await] {
+    for consumed in [QueueSite::start("").await, QueueSite::on_sqs("").await] {
         let site = WorkerSite::beside(consumed, Parking::File).await;
-        site.refuse("a0", 410);
+        site.reject("a0", 410);
         site.consumed.accept(&["a0", "a1"]).await;
         let worker = site.worker("").await;
         site.logs("a destination is paused").await;
-        site.dequeued().await;
+        site.until_dequeued().await;
         site.destinations().await;
-        site.destination.heal();
+        site.destination.recover();
         worker.kill().await.unwrap();
 
         let worker = site.worker("").await;
         site.consumed.accept(&["b0", "a2"]).await;
-        site.dequeued().await;
+        site.until_dequeued().await;
         let listed = site.run("destinations list", 0).await;
         assert!(
             listed.starts_with("effects  paused  4 in the backlog, the oldest for "),
@@ -36,7 +36,7 @@ async fn a_410_pauses_its_destination_across_restarts_until_it_is_resumed() {
         site.expect("destinations resume efects", 1, "did you mean `effects`?")
             .await;
         site.run("destinations resume effects", 0).await;
-        site.emptied().await;
+        site.until_drained().await;
         assert_eq!(
             (site.effects_of("a"), site.destination.calls()),
             (numbered("a", 3), 4)
@@ -45,7 +45,7 @@ async fn a_410_pauses_its_destination_across_restarts_until_it_is_resumed() {
 }
 
 #[tokio::test]
-async fn a_pause_needs_no_running_worker_and_holds_for_all_workers() {
+async fn a_pause_needs_no_running_worker_and_applies_to_all_workers() {
     for parking in [Parking::Table, Parking::Database] {
         let site = WorkerSite::parking(parking, "").await;
         site.expect("destinations pause efects", 1, "did you mean `effects`?")
@@ -56,7 +56,7 @@ async fn a_pause_needs_no_running_worker_and_holds_for_all_workers() {
         );
         let (first, second) = (site.worker("").await, site.second_worker("").await);
         site.consumed.accept(&["a0", "a1", "b0"]).await;
-        site.dequeued().await;
+        site.until_dequeued().await;
         for worker in [&first, &second] {
             assert!(
                 worker
@@ -68,7 +68,7 @@ async fn a_pause_needs_no_running_worker_and_holds_for_all_workers() {
         assert_eq!(site.destination.calls(), 0);
 
         site.run("destinations resume effects", 0).await;
-        site.emptied().await;
+        site.until_drained().await;
         assert_eq!(site.effects_of("a"), numbered("a", 2));
         assert_eq!(second.page("/destinations").await, "effects  active\n");
         site.run("destinations pause effects", 0).await;

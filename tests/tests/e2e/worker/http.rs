@@ -19,14 +19,14 @@ impl WorkerSite {
 }
 
 /// A directory for a worker configuration with one destination, which `destinations test` calls.
-struct Trial {
+struct DestinationTest {
     site: Site,
 }
 
-impl Trial {
+impl DestinationTest {
     fn new() -> Self {
         Self {
-            site: Site::for_worker(world::directory(), &[]),
+            site: Site::for_worker(setup::directory(), &[]),
         }
     }
 
@@ -62,7 +62,10 @@ impl Trial {
 
 #[tokio::test]
 async fn the_test_command_sends_a_signed_sample_and_explains_each_failure() {
-    let (trial, application) = (Trial::new(), MockServer::with_status(204).await.unwrap());
+    let (trial, application) = (
+        DestinationTest::new(),
+        MockServer::with_status(204).await.unwrap(),
+    );
     trial
         .site
         .write("app.key", "whsec_MDEyMzQ1Njc4OWFiY2RlZg==\r\n");
@@ -124,7 +127,7 @@ async fn a_deployment_that_responds_with_404_parks_nothing() {
     let (site, ids) = (WorkerSite::new("").await, ["a0", "b0", "a1"]);
     site.edit("attempts = 3", "");
     for id in ids {
-        site.destination.refuse(&format!("{SOURCE}{id}"), 404);
+        site.destination.reject(&format!("{SOURCE}{id}"), 404);
     }
     site.consumed.accept(&ids).await;
     let worker = site.worker("").await;
@@ -132,8 +135,8 @@ async fn a_deployment_that_responds_with_404_parks_nothing() {
         site.log().matches("an attempt failed").count() >= 12
     })
     .await;
-    site.destination.heal();
-    site.emptied().await;
+    site.destination.recover();
+    site.until_drained().await;
     assert_eq!(
         (site.effects_of("a"), site.effects_of("b")),
         (numbered("a", 2), numbered("b", 1))
@@ -157,7 +160,7 @@ async fn the_age_of_a_failing_event_survives_a_crash_in_each_store() {
         let site = WorkerSite::parking(parking, "").await;
         site.edit("attempts = 3", "max_age = '2m'");
         site.edit("allow_private", "breaker_failures = 1000\nallow_private");
-        site.refuse("a0", 503);
+        site.reject("a0", 503);
         site.consumed.accept(&["a0"]).await;
         let worker = site.worker("").await;
         let failures = || site.log().matches("an attempt failed").count();
@@ -170,7 +173,7 @@ async fn the_age_of_a_failing_event_survives_a_crash_in_each_store() {
         let failed_before = failures();
         site.edit("'2m'", "'1s'");
         let _worker = site.worker("").await;
-        site.emptied().await;
+        site.until_drained().await;
         let shown = site.json("parked list").await.to_string();
         assert_contains(&shown, "still failing after 1s");
         assert_eq!(failures(), failed_before + 1, "{parking:?}");
@@ -192,7 +195,7 @@ async fn without_a_backlog_a_receive_limit_that_is_too_low_for_max_age_is_report
 async fn without_a_backlog_a_paused_event_is_parked_before_the_queue_deletes_it() {
     let queue = "[queue.embedded]\nretention = '1m'\n";
     let site = WorkerSite::parking(Parking::TableWithoutBacklog, queue).await;
-    site.refuse("a0", 410);
+    site.reject("a0", 410);
     let _worker = site.worker("").await;
     site.expect("check", 0, "the queue deletes messages after 1m")
         .await;
@@ -202,7 +205,7 @@ async fn without_a_backlog_a_paused_event_is_parked_before_the_queue_deletes_it(
             .contains("before the end of the queue's retention period")
     };
     until_within(2 * DEADLINE, "the event is parked", is_parked).await;
-    site.destination.heal();
+    site.destination.recover();
     site.run("destinations resume effects", 0).await;
     site.run("replay --all", 0).await;
     assert_eq!(site.effects_of("a"), ["a0"]);

@@ -11,10 +11,10 @@ use tokio::task::JoinSet;
 use super::*;
 
 const KEYS: usize = 20;
-const OF_EACH: usize = 50;
+const PER_KEY: usize = 50;
 
 /// Each fail point, and the number of times that the worker passes it before it is killed.
-const PLACES: [(&str, usize); 5] = [
+const FAIL_POINTS: [(&str, usize); 5] = [
     (failpoint::AFTER_RECEIVE, 30),
     (failpoint::BEFORE_EFFECT, 300),
     (failpoint::AFTER_EFFECT, 300),
@@ -34,15 +34,15 @@ fn repeats(site: &WorkerSite, key: &str, count: usize) -> usize {
     calls - count
 }
 
-async fn killed_everywhere(consumed: Consumed) {
+async fn killed_everywhere(consumed: QueueSite) {
     let site = Arc::new(WorkerSite::beside(consumed, Parking::File).await);
     site.edit("\"3s\"", "\"6s\"");
-    for (place, passes) in PLACES {
-        let keys = (0..KEYS).map(|n| format!("{place}-{n}-"));
+    for (point, passes) in FAIL_POINTS {
+        let keys = (0..KEYS).map(|n| format!("{point}-{n}-"));
         let senders = keys.clone().map(|key| {
             let site = Arc::clone(&site);
             async move {
-                for id in numbered(&key, OF_EACH) {
+                for id in numbered(&key, PER_KEY) {
                     until("the event is accepted", || async {
                         site.consumed.deliver(&id, &key).await < 409
                     })
@@ -52,32 +52,32 @@ async fn killed_everywhere(consumed: Consumed) {
         });
         senders.collect::<JoinSet<_>>().join_all().await;
         let before = site.destination.calls();
-        site.killed_at(place, passes).await;
+        site.killed_at(point, passes).await;
         assert!(
-            (1..KEYS * OF_EACH).contains(&(site.destination.calls() - before)),
-            "{place}"
+            (1..KEYS * PER_KEY).contains(&(site.destination.calls() - before)),
+            "{point}"
         );
         let worker = site.worker("").await;
         until_zero("requests to receive", || async {
-            (before + KEYS * OF_EACH).saturating_sub(site.destination.calls())
+            (before + KEYS * PER_KEY).saturating_sub(site.destination.calls())
         })
         .await;
-        site.emptied().await;
+        site.until_drained().await;
         worker.terminate().await.expect("it ends");
-        let repeated: usize = keys.map(|key| repeats(&site, &key, OF_EACH)).sum();
-        let must_repeat = [failpoint::AFTER_EFFECT, failpoint::BEFORE_ACKNOWLEDGE].contains(&place);
-        assert!(repeated > 0 || !must_repeat, "{place}");
+        let repeated: usize = keys.map(|key| repeats(&site, &key, PER_KEY)).sum();
+        let must_repeat = [failpoint::AFTER_EFFECT, failpoint::BEFORE_ACKNOWLEDGE].contains(&point);
+        assert!(repeated > 0 || !must_repeat, "{point}");
     }
 }
 
 #[tokio::test]
-async fn a_kill_repeats_at_most_the_event_at_work_of_each_key_on_the_embedded_queue() {
-    killed_everywhere(Consumed::start("").await).await;
+async fn a_kill_repeats_at_most_the_event_in_flight_of_each_key_on_the_embedded_queue() {
+    killed_everywhere(QueueSite::start("").await).await;
 }
 
 #[tokio::test]
-async fn a_kill_repeats_at_most_the_event_at_work_of_each_key_on_sqs() {
-    let consumed = Consumed::at_stand_in("").await;
+async fn a_kill_repeats_at_most_the_event_in_flight_of_each_key_on_sqs() {
+    let consumed = QueueSite::on_sqs("").await;
     // Use the `maxReceiveCount` that the Terraform in infra/ sets for a worker.
     let queue = consumed.consumer();
     let policy = serde_json::json!({ "deadLetterTargetArn": queue.dead().arn().await, "maxReceiveCount": 100 });
@@ -90,7 +90,7 @@ async fn a_kill_repeats_at_most_the_event_at_work_of_each_key_on_sqs() {
 }
 
 #[tokio::test]
-async fn a_worker_that_stalled_does_not_go_on_with_what_another_has_done_meanwhile() {
+async fn a_stalled_worker_does_not_continue_work_that_another_has_finished() {
     let site = WorkerSite::new("").await;
     site.edit("allow_private", "max_per_second = 1\nallow_private");
     site.consumed.accept(&["a0", "a1", "a2", "a3"]).await;
@@ -100,7 +100,7 @@ async fn a_worker_that_stalled_does_not_go_on_with_what_another_has_done_meanwhi
     site.edit(&stalled.admin.to_string(), "127.0.0.1:0");
     site.edit("[retry]", "[parking]\npath = 'second'\n[retry]");
     let _second = site.worker("").await;
-    site.dequeued().await;
+    site.until_dequeued().await;
     stalled.signal(Signal::CONT).unwrap();
     site.logs("it will be redelivered").await;
     // Leave enough time for one more attempt under the rate limit.

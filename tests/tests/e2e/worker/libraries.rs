@@ -104,7 +104,7 @@ impl Application {
     async fn accepted(mut self, site: &WorkerSite) -> String {
         let line = next_line(&mut self.output).await;
         let line = line.unwrap_or_else(|| panic!("no event was accepted: {}", site.log()));
-        site.emptied().await;
+        site.until_drained().await;
         line
     }
 
@@ -131,8 +131,8 @@ fn add_destination_setting(site: &WorkerSite, setting: &str) {
 }
 
 async fn deliver(site: &WorkerSite, signed: &Signed) {
-    let answer = site.consumed.gateway.send(signed).await;
-    assert!(answer.is_promise(), "{answer:?}");
+    let response = site.consumed.gateway.send(signed).await;
+    assert!(response.is_success(), "{response:?}");
 }
 
 /// The body's spacing and non-ASCII text would change if the JSON were encoded again, which would break the signature.

@@ -7,26 +7,26 @@ use crate::consume::hookgate;
 async fn three_keys() -> (WorkerSite, Worker) {
     let site = WorkerSite::new("").await;
     for id in ["a0", "b0", "c0"] {
-        site.destination.refuse(&format!("{SOURCE}{id}"), 422);
+        site.destination.reject(&format!("{SOURCE}{id}"), 422);
     }
     site.consumed
         .accept(&["a0", "a1", "b0", "b1", "c0", "c1"])
         .await;
     let worker = site.worker("").await;
-    site.emptied().await;
+    site.until_drained().await;
     (site, worker)
 }
 
 /// Runs each command and checks its exit code and that its output contains the expected text.
 async fn expect(site: &WorkerSite, steps: &[(&str, i32, &str)]) {
     for (arguments, code, expected) in steps {
-        let said = said(site.path(), arguments, *code).await;
-        assert!(said.contains(expected), "{arguments}: {said}");
+        let output = run_cli(site.path(), arguments, *code).await;
+        assert!(output.contains(expected), "{arguments}: {output}");
     }
 }
 
 #[tokio::test]
-async fn list_and_show_tell_the_same_whether_the_worker_runs_or_not() {
+async fn list_and_show_report_the_same_whether_the_worker_runs_or_not() {
     let (site, worker) = three_keys().await;
     let steps = [
         (
@@ -87,8 +87,8 @@ async fn list_and_show_tell_the_same_whether_the_worker_runs_or_not() {
 #[tokio::test]
 async fn replay_waits_for_its_keys_and_names_those_that_fail_again() {
     let (site, _worker) = three_keys().await;
-    site.destination.heal();
-    site.refuse("b1", 404);
+    site.destination.recover();
+    site.reject("b1", 404);
     let steps = [
         ("replay", 1, "no key is selected"),
         ("replay --key acme.orders.c", 0, "1 of 1 key unparked"),
@@ -108,14 +108,14 @@ async fn replay_waits_for_its_keys_and_names_those_that_fail_again() {
 }
 
 #[tokio::test]
-async fn replay_follows_more_keys_than_a_page_holds() {
+async fn replay_follows_more_than_one_page_of_keys() {
     let site = WorkerSite::new("").await;
     for id in numbered("k", 230) {
-        site.destination.refuse(&format!("{SOURCE}{id}"), 422);
+        site.destination.reject(&format!("{SOURCE}{id}"), 422);
         assert_eq!(site.consumed.deliver(&id, &id).await, 202);
     }
     let _worker = site.worker("").await;
-    site.emptied().await;
+    site.until_drained().await;
     assert_eq!(
         site.json("parked list").await["keys"]
             .as_array()
@@ -123,8 +123,8 @@ async fn replay_follows_more_keys_than_a_page_holds() {
             .len(),
         230
     );
-    site.destination.heal();
-    site.refuse("k99", 422);
+    site.destination.recover();
+    site.reject("k99", 422);
     let steps = [
         ("parked list", 0, "\n100 keys; the next page"),
         ("parked list --limit 150", 0, "\n150 keys; the next page"),
@@ -138,22 +138,24 @@ async fn replay_follows_more_keys_than_a_page_holds() {
 async fn no_command_passes_a_senders_escapes_on_to_the_terminal() {
     let site = WorkerSite::new("").await;
     site.edit("[[routes]]", "[[routes]]\nsource = 'another'");
-    let is_harmless = |said: String| {
-        assert!(said.contains(r"\u202e"), "{said:?}");
+    let is_harmless = |output: String| {
+        assert!(output.contains(r"\u202e"), "{output:?}");
         assert!(
-            said.bytes().all(|byte| matches!(byte, b'\n' | b' '..=b'~')),
-            "{said:?}"
+            output
+                .bytes()
+                .all(|byte| matches!(byte, b'\n' | b' '..=b'~')),
+            "{output:?}"
         );
     };
     assert_eq!(
         site.consumed
-            .deliver_noted("a\u{202e}", "a", "\u{9b}2J\u{7f}")
+            .deliver_with_note("a\u{202e}", "a", "\u{9b}2J\u{7f}")
             .await,
         202
     );
     assert_eq!(
         site.consumed
-            .deliver_noted("b", "b", "\u{1b}]0;title\u{7}\r\0")
+            .deliver_with_note("b", "b", "\u{1b}]0;title\u{7}\r\0")
             .await,
         202
     );
@@ -162,7 +164,7 @@ async fn no_command_passes_a_senders_escapes_on_to_the_terminal() {
         is_harmless(hookgate(&site.consumed.directory, &arguments).await.1);
     }
     let _worker = site.worker("").await;
-    site.emptied().await;
+    site.until_drained().await;
     expect(
         &site,
         &[("parked show", 0, r"\u001b]0;title\u0007\u000d\u0000")],
@@ -176,16 +178,16 @@ async fn no_command_passes_a_senders_escapes_on_to_the_terminal() {
         "audit",
         "audit --json",
     ] {
-        is_harmless(said(site.path(), &format!("parked {arguments}"), 0).await);
+        is_harmless(run_cli(site.path(), &format!("parked {arguments}"), 0).await);
     }
 }
 
 #[tokio::test]
-async fn a_damaged_page_is_told_as_an_error() {
+async fn a_damaged_page_is_reported_as_an_error() {
     let (site, worker) = three_keys().await;
     worker.terminate().await.unwrap();
     let path = site.path().join("parking/parking.redb");
-    let (whole, mut told) = (std::fs::read(&path).unwrap(), 0);
+    let (whole, mut reported) = (std::fs::read(&path).unwrap(), 0);
     for start in (4096..whole.len())
         .step_by(4096)
         .filter(|start| whole[*start] != 0)
@@ -193,17 +195,18 @@ async fn a_damaged_page_is_told_as_an_error() {
         let mut damaged = whole.clone();
         damaged[start] = 0x77;
         std::fs::write(&path, damaged).unwrap();
-        let ran = worker::run(site.path(), &["parked", "show", "--key", "acme.orders.a"])
+        let output = worker::run(site.path(), &["parked", "show", "--key", "acme.orders.a"])
             .await
             .unwrap();
-        if !ran.status.success() {
+        if !output.status.success() {
             assert!(
-                ran.stderr
+                output
+                    .stderr
                     .starts_with(b"error: the parking database is damaged"),
-                "{ran:?}"
+                "{output:?}"
             );
-            told += 1;
+            reported += 1;
         }
     }
-    assert!(told > 0);
+    assert!(reported > 0);
 }

@@ -18,9 +18,9 @@ async fn an_event_that_kills_its_worker_each_time_moves_to_the_backlog_and_is_pa
     }
     site.consumed.accept(&["a1", "b0"]).await;
     let _worker = site.worker("").await;
-    site.emptied().await;
+    site.until_drained().await;
     assert_eq!(site.effects_of(""), ["b0"]);
-    let listed = said(site.path(), "parked list", 0).await;
+    let listed = run_cli(site.path(), "parked list", 0).await;
     assert_contains(&listed, "5 attempts in a row were interrupted");
     site.json("replay --all").await;
     assert_eq!(site.effects_of("a"), ["a0", "a1"]);
@@ -34,17 +34,17 @@ async fn an_event_is_still_delivered_after_its_last_receive() {
         site.killed_at("after-receive", 0).await;
     }
     let _worker = site.worker("").await;
-    site.emptied().await;
+    site.until_drained().await;
     assert_eq!(site.effects_of(""), ["a0", "a1"]);
 }
 
 #[cfg(target_os = "linux")]
 #[tokio::test]
-async fn a_full_file_acknowledges_nothing_says_why_and_goes_on_once_there_is_room() {
+async fn a_full_file_acknowledges_nothing_reports_why_and_continues_once_there_is_space() {
     use rustix::process::{Resource, Rlimit, getrlimit, prlimit};
 
     let site = WorkerSite::new("").await;
-    site.refuse("a0", 422);
+    site.reject("a0", 422);
     let mut command = tokio::process::Command::new("sh");
     command
         .args(["-c", "trap '' XFSZ; exec \"$0\" run"])
@@ -59,17 +59,17 @@ async fn a_full_file_acknowledges_nothing_says_why_and_goes_on_once_there_is_roo
     for id in numbered("a", 30) {
         assert_eq!(
             site.consumed
-                .deliver_noted(&id, "a", &"x".repeat(200_000))
+                .deliver_with_note(&id, "a", &"x".repeat(200_000))
                 .await,
             202
         );
     }
-    for told in [
+    for reported in [
         "this key's events are not acknowledged",
         "File too large",
         "its free space",
     ] {
-        site.logs(told).await;
+        site.logs(reported).await;
     }
     assert!(
         !worker
@@ -84,8 +84,8 @@ async fn a_full_file_acknowledges_nothing_says_why_and_goes_on_once_there_is_roo
         let listed = worker::run(site.path(), &["parked", "list", "--json"]).await;
         let listed = listed.unwrap();
         if !listed.status.success() {
-            let said = String::from_utf8_lossy(&listed.stderr);
-            assert_contains(&said, "File too large");
+            let output = String::from_utf8_lossy(&listed.stderr);
+            assert_contains(&output, "File too large");
             return false;
         }
         let listed: Value = serde_json::from_slice(&listed.stdout).unwrap();
@@ -94,8 +94,8 @@ async fn a_full_file_acknowledges_nothing_says_why_and_goes_on_once_there_is_roo
     .await;
 
     prlimit(worker.pid(), Resource::Fsize, large).unwrap();
-    site.emptied().await;
-    site.destination.heal();
+    site.until_drained().await;
+    site.destination.recover();
     site.json("parked retry --all --rate 5").await;
 
     // An event that was delivered but cannot be removed from the parking store must not be sent again.
@@ -120,7 +120,7 @@ async fn a_dead_letter_is_brought_home_and_retried() {
         .receive_message()
         .queue_url(&url)
         .visibility_timeout(0);
-    let taken = taken.send().await.expect("an answer").messages;
+    let taken = taken.send().await.expect("a response").messages;
     assert_eq!(taken.map(|taken| taken.len()), Some(1));
     let worker = site.worker("").await;
     until("the dead letter is parked", || async {
@@ -138,8 +138,8 @@ async fn a_dead_letter_is_brought_home_and_retried() {
 }
 
 #[tokio::test]
-async fn a_foreign_message_is_parked_whole_with_a_reason() {
-    let site = WorkerSite::beside(Consumed::at_stand_in("").await, Parking::File).await;
+async fn a_foreign_message_is_parked_intact_with_a_reason() {
+    let site = WorkerSite::beside(QueueSite::on_sqs("").await, Parking::File).await;
     let Consumer { sqs, url } = site.consumed.consumer();
     let binary = MessageAttributeValue::builder()
         .data_type("Binary")
@@ -157,8 +157,8 @@ async fn a_foreign_message_is_parked_whole_with_a_reason() {
         .unwrap();
     site.consumed.accept(&["a0"]).await;
     let _worker = site.worker("").await;
-    site.emptied().await;
-    let shown = said(site.path(), "parked show", 0).await;
+    site.until_drained().await;
+    let shown = run_cli(site.path(), "parked show", 0).await;
     for expected in ["the gateway did not write it", "a stray", "/w=="] {
         assert!(shown.contains(expected), "{expected}: {shown}");
     }
@@ -166,8 +166,8 @@ async fn a_foreign_message_is_parked_whole_with_a_reason() {
 }
 
 #[tokio::test]
-async fn events_are_held_while_the_parking_is_away_and_use_up_no_receives() {
-    let consumed = Consumed::start("[queue.embedded]\nmax_receives = 1\n").await;
+async fn events_wait_while_the_parking_is_unavailable_and_use_up_no_receives() {
+    let consumed = QueueSite::start("[queue.embedded]\nmax_receives = 1\n").await;
     let site = WorkerSite::beside(consumed, Parking::Table).await;
     site.edit("\"3s\"", "\"8s\"");
     site.consumed.accept(&["a0", "a1"]).await;

@@ -10,7 +10,7 @@ use hookgate_tests::poll::DEADLINE;
 use super::*;
 
 const KEYS: usize = 20;
-const OF_EACH: usize = 50;
+const PER_KEY: usize = 50;
 
 /// The number of events that each key gets before each kill.
 const ROUND: usize = 5;
@@ -73,13 +73,13 @@ async fn story(parking: Parking, seed: u64) {
         .collect();
     for (key, number) in &poisons {
         site.destination
-            .refuse(&format!("{SOURCE}{key}{number}"), 422);
+            .reject(&format!("{SOURCE}{key}{number}"), 422);
     }
     let mut sent = 0;
-    for place in WHILE_PARKING {
+    for point in WHILE_PARKING {
         deliver(&site, sent..sent + ROUND).await;
         sent += ROUND;
-        site.killed_at(place, random.usize(..10)).await;
+        site.killed_at(point, random.usize(..10)).await;
     }
     let worker = site.worker("").await;
     let queue = site.consumed.consumer();
@@ -88,7 +88,7 @@ async fn story(parking: Parking, seed: u64) {
         visible + in_flight
     })
     .await;
-    site.emptied().await;
+    site.until_drained().await;
     worker.terminate().await.expect("it ends");
     for (key, number) in &poisons {
         let row = &site
@@ -115,27 +115,27 @@ async fn story(parking: Parking, seed: u64) {
         .map(|(key, _)| format!("parked retry --key acme.orders.{key}"));
     site.json(&retries.next().expect("a key")).await;
     site.killed_at(at::BEFORE_FAIL_AGAIN, 0).await;
-    site.destination.heal();
+    site.destination.recover();
     // A backlog belongs to one destination, so its entries have no progress to record.
-    let places = WHILE_RETRYING.into_iter().filter(|place| {
+    let points = WHILE_RETRYING.into_iter().filter(|point| {
         parking == Parking::TableWithoutBacklog
-            || ![at::AFTER_EFFECT, at::AFTER_PROGRESS].contains(place)
+            || ![at::AFTER_EFFECT, at::AFTER_PROGRESS].contains(point)
     });
-    for (place, retry) in places.zip(retries) {
+    for (point, retry) in points.zip(retries) {
         site.json(&retry).await;
-        site.killed_at(place, random.usize(..20)).await;
+        site.killed_at(point, random.usize(..20)).await;
     }
     let _worker = site.worker("").await;
-    let rest = async { tokio::join!(site.json("replay --all"), deliver(&site, sent..OF_EACH)) };
+    let rest = async { tokio::join!(site.json("replay --all"), deliver(&site, sent..PER_KEY)) };
     let overdue = async {
-        site.processed(KEYS * OF_EACH).await;
+        site.processed(KEYS * PER_KEY).await;
         tokio::time::sleep(DEADLINE).await;
     };
     tokio::select! {
-        _ = rest => site.processed(KEYS * OF_EACH).await,
+        _ = rest => site.processed(KEYS * PER_KEY).await,
         () = overdue => panic!("the replay did not end after the last event"),
     }
-    site.emptied().await;
+    site.until_drained().await;
     assert_eq!(site.json("parked list").await["keys"], Value::Array(vec![]));
     count_effects([&earlier, &site.destination]);
 }
@@ -147,7 +147,7 @@ fn count_effects(destinations: [&Destination; 2]) {
         mut missing,
         mut doubled,
         mut disordered,
-        mut most_repeats,
+        mut max_repeats,
     ] = [0; 5];
     for key in (0..KEYS).map(|n| format!("{SOURCE}{}", key(n))) {
         let numbers = |events: Vec<String>| -> Vec<usize> {
@@ -162,22 +162,22 @@ fn count_effects(destinations: [&Destination; 2]) {
                 numbers(destination.effects()),
                 numbers(destination.called()),
             );
-            let distinct = (0..OF_EACH).filter(|n| had.contains(n)).count();
+            let distinct = (0..PER_KEY).filter(|n| had.contains(n)).count();
             effects += had.len();
-            missing += OF_EACH - distinct;
+            missing += PER_KEY - distinct;
             doubled += had.len() - distinct;
             disordered += calls.windows(2).filter(|pair| pair[0] > pair[1]).count();
             repeats += calls.len() - had.len();
         }
-        most_repeats = most_repeats.max(repeats);
+        max_repeats = max_repeats.max(repeats);
     }
-    world::tell(&format!(
+    setup::report(&format!(
         "effects {effects} {missing} {doubled} {disordered}"
     ));
     assert_eq!([missing, doubled, disordered], [0; 3]);
     assert!(
-        (1..=WHILE_PARKING.len() + WHILE_RETRYING.len()).contains(&most_repeats),
-        "{most_repeats}"
+        (1..=WHILE_PARKING.len() + WHILE_RETRYING.len()).contains(&max_repeats),
+        "{max_repeats}"
     );
 }
 
@@ -189,8 +189,8 @@ async fn stories(parking: Parking) {
         &[at::BEFORE_FAIL_AGAIN],
     ]
     .concat();
-    assert!(ALL.iter().all(|place| used.contains(place)));
-    let seeds = world::env_number("CHAOS_WORKER_SEEDS", 1);
+    assert!(ALL.iter().all(|point| used.contains(point)));
+    let seeds = setup::env_number("CHAOS_WORKER_SEEDS", 1);
     for seed in 1..=seeds {
         println!("{parking:?}: seed {seed} of {seeds}");
         Box::pin(story(parking, seed)).await;
@@ -218,14 +218,14 @@ async fn a_destination_that_is_done_is_not_called_again_after_a_kill_or_by_a_rep
         let site = WorkerSite::parking(parking, "").await;
         let earlier = earlier_destination(&site).await;
         site.consumed.accept(&["a0"]).await;
-        site.destination.fall_silent_after(Some(0));
+        site.destination.hang_after(Some(0));
         site.killed_at(at::AFTER_PROGRESS, 0).await;
-        site.destination.fall_silent_after(None);
-        site.refuse("a0", 422);
+        site.destination.hang_after(None);
+        site.reject("a0", 422);
         let _worker = site.worker("").await;
-        site.emptied().await;
+        site.until_drained().await;
         let unanswered = site.destination.calls();
-        site.destination.heal();
+        site.destination.recover();
         site.json("replay --all").await;
         assert_eq!(
             (earlier.calls(), site.destination.calls()),

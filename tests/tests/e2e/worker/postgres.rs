@@ -1,11 +1,11 @@
 //! Tests the worker with PostgreSQL: the configuration and SQL function from `docs/guides/postgres.md`, the commands,
 //! and the library. This file contains the shared setup.
 
+mod failures;
 mod guards;
 mod kills;
 mod merge;
 mod relay;
-mod troubles;
 
 use hookgate_backends::postgres::Sql;
 use hookgate_tests::assert::assert_contains;
@@ -23,7 +23,7 @@ const TOTALS: &str = "SELECT (SELECT count(*) FROM hookgate.processed_events), c
 
 /// Returns the guide's SQL block that starts with `beginning`.
 fn documented(beginning: &str) -> &'static str {
-    let mut blocks = world::blocks(PAGE, "sql").into_iter();
+    let mut blocks = setup::blocks(PAGE, "sql").into_iter();
     blocks
         .find(|block| block.starts_with(beginning))
         .expect(beginning)
@@ -45,16 +45,16 @@ impl std::ops::Deref for Shop {
 
 impl Shop {
     async fn new() -> Self {
-        Self::at(Postgres::shared(), Consumed::start("").await).await
+        Self::at(Postgres::shared(), QueueSite::start("").await).await
     }
 
-    async fn at(server: &Postgres, consumed: Consumed) -> Self {
+    async fn at(server: &Postgres, consumed: QueueSite) -> Self {
         let shop = Self::unmigrated(server, consumed).await;
         shop.migrate().await;
         shop
     }
 
-    async fn unmigrated(server: &Postgres, consumed: Consumed) -> Self {
+    async fn unmigrated(server: &Postgres, consumed: QueueSite) -> Self {
         let site = WorkerSite::beside(consumed, Parking::File).await;
         let (sql, file) = (
             server.database().await.expect("a database"),
@@ -62,7 +62,7 @@ impl Shop {
         );
         let before = std::fs::read_to_string(&file).expect("a file");
         let (head, _) = before.split_once("[destinations").expect("a destination");
-        std::fs::write(&file, head.to_owned() + world::blocks(PAGE, "toml")[0]).expect("a file");
+        std::fs::write(&file, head.to_owned() + setup::blocks(PAGE, "toml")[0]).expect("a file");
         site.edit("env:DATABASE_URL", &sql.url);
         site.edit("\"5s\"", "\"50ms\"");
         site.edit("[parking]\ndatabase", "[parking]\n# database");
@@ -70,9 +70,9 @@ impl Shop {
     }
 
     async fn migrate(&self) {
-        let told = said(self.path(), "migrate", 0).await;
+        let reported = run_cli(self.path(), "migrate", 0).await;
         assert_eq!(
-            told,
+            reported,
             "shop: the schema `hookgate` was migrated from version 0 to 4\n"
         );
         self.sql.ask(documented("CREATE TABLE wallets")).await;
@@ -94,8 +94,8 @@ impl Shop {
         }
     }
 
-    async fn answers(&self, query: &str, answer: &str) {
-        until(answer, || async { self.sql.ask(query).await == answer }).await;
+    async fn until_query(&self, query: &str, response: &str) {
+        until(response, || async { self.sql.ask(query).await == response }).await;
     }
 
     async fn expect_nothing_parked(&self) {
@@ -103,18 +103,18 @@ impl Shop {
     }
 }
 
-async fn pay(consumed: &Consumed, id: &str, customer: &str, amount: usize) {
+async fn pay(consumed: &QueueSite, id: &str, customer: &str, amount: usize) {
     let fields = format!(r#"","amount":"{amount}"#);
     assert_eq!(
-        consumed.deliver_noted(id, customer, &fields).await,
+        consumed.deliver_with_note(id, customer, &fields).await,
         202,
         "{id}"
     );
 }
 
 #[tokio::test]
-async fn one_command_takes_the_gateways_queue_into_an_empty_database() {
-    let consumed = Consumed::start("").await;
+async fn one_command_delivers_the_gateways_queue_to_an_empty_database() {
+    let consumed = QueueSite::start("").await;
     let (directory, server) = (consumed.directory.path(), Postgres::shared());
     let listens = format!("[queue.listen]\naddress = \"{}\"", consumed.queue());
     files::edit(
@@ -146,27 +146,27 @@ async fn one_command_takes_the_gateways_queue_into_an_empty_database() {
     let inbox = "SELECT destination, id, key, subject, content_type FROM hookgate.webhook_events";
     assert_eq!(sql.ask(inbox).await, "app|a0|acme.orders.a|a|");
     assert_eq!(sql.ask(TOTALS).await, "2|100");
-    let again = said(directory, &format!("migrate --to {}", sql.url), 0).await;
+    let again = run_cli(directory, &format!("migrate --to {}", sql.url), 0).await;
     assert!(again.ends_with("is already at version 4\n"), "{again}");
-    let refused = said(
+    let rejected = run_cli(
         directory,
         &format!("migrate --to {}", url.replace('@', ":hunter3@")),
         1,
     )
     .await;
     assert!(
-        refused.contains("28P01") && !refused.contains("hunter"),
-        "{refused}"
+        rejected.contains("28P01") && !rejected.contains("hunter"),
+        "{rejected}"
     );
 }
 
 #[tokio::test]
-async fn health_needs_no_database_even_where_that_holds_the_parking() {
+async fn health_needs_no_database_even_if_it_is_the_parking_store() {
     let shop = Shop::new().await;
     shop.edit("# database", "database");
     let _worker = shop.worker("").await;
     shop.edit(&shop.sql.url, "env:NOT_SET");
-    assert_eq!(said(shop.path(), "health", 0).await, "ok\n");
+    assert_eq!(run_cli(shop.path(), "health", 0).await, "ok\n");
 }
 
 #[tokio::test]
@@ -174,7 +174,7 @@ async fn the_example_of_the_library_credits_once_over_a_kill_after_its_commit() 
     let shop = Shop::new().await;
     for id in ["a0", "a1"] {
         let numeric = r#"","amount":100,"rest":""#;
-        assert_eq!(shop.consumed.deliver_noted(id, "a", numeric).await, 202);
+        assert_eq!(shop.consumed.deliver_with_note(id, "a", numeric).await, 202);
     }
     // The worker simulates a killed run of the example, because it uses the same name and makes the same database
     // change.
@@ -189,7 +189,7 @@ async fn the_example_of_the_library_credits_once_over_a_kill_after_its_commit() 
         .kill_on_drop(true)
         .spawn()
         .unwrap();
-    shop.emptied().await;
+    shop.until_drained().await;
     assert_eq!(shop.sql.ask(TOTALS).await, "2|200");
     let repeats = "SELECT sum(repeats) FROM hookgate.processed_events";
     assert_eq!(shop.sql.ask(repeats).await, "1");
@@ -204,10 +204,10 @@ async fn old_rows_are_pruned_but_none_that_the_queue_or_the_parking_could_bring_
         "processed_ttl = '5days'\n[horizon]\nqueue_retention = '1day'\n\
         dead_letter_retention = '1day'\nparking_age = '1day'\nretry_window = '1day'\n[destinations",
     );
-    let told = said(shop.path(), "check", 78).await;
+    let reported = run_cli(shop.path(), "check", 78).await;
     let numbers = "5days is not longer than the 30days during which an event can be redelivered: \
                    14days in the queue + 14days";
-    assert_contains(&told, numbers);
+    assert_contains(&reported, numbers);
     shop.sql
         .ask(
             "INSERT INTO hookgate.processed_events

@@ -17,7 +17,7 @@ async fn sighup_reloads_the_destinations_and_a_bad_change_keeps_the_old_ones() {
     site.edit("[admin]", "[reload]\nwatch = '0s'\n[admin]");
     site.edit("attempts = 3", "");
     let worker = site.worker("").await;
-    site.destination.refuse("/acme/orders a0", 503);
+    site.destination.reject("/acme/orders a0", 503);
     site.consumed.deliver("a0", "a").await;
     site.logs("an attempt failed").await;
 
@@ -47,7 +47,7 @@ async fn sighup_reloads_the_destinations_and_a_bad_change_keeps_the_old_ones() {
     site.edit("\"3s\"", "\"4s\"");
     worker.signal(Signal::HUP).expect("a signal");
     counts(&worker, "taken", 1).await;
-    site.emptied().await;
+    site.until_drained().await;
     assert_eq!(successor.called(), ["/acme/orders a0"]);
     site.logs("changes in [queue] take effect at the next start")
         .await;
@@ -71,14 +71,14 @@ async fn a_changed_file_or_secret_is_reloaded_without_a_signal() {
         write(value);
         counts(&worker, "taken", count).await;
         site.consumed.deliver(value, "a").await;
-        site.emptied().await;
+        site.until_drained().await;
         assert_eq!(
             site.destination.latest().expect("a request").0["x-key"],
             value
         );
     }
     assert_eq!(
-        said(site.path(), "destinations list", 0).await,
+        run_cli(site.path(), "destinations list", 0).await,
         "acme/own  active\neffects  active\n"
     );
 }

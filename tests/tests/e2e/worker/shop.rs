@@ -7,7 +7,7 @@ use std::process::Stdio;
 use hookgate_backends::redis::Redis;
 use hookgate_tests::gateway::built;
 use hookgate_tests::poll::until;
-use hookgate_tests::raw::{self, Answer};
+use hookgate_tests::raw::{self, RawResponse};
 use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{Child, Command};
@@ -65,8 +65,8 @@ impl Shop {
             command.spawn().expect("the example is built"),
             String::new(),
         );
-        let mut said = BufReader::new(child.stdout.take().expect("a pipe"));
-        said.read_line(&mut line).await.expect("a line");
+        let mut output = BufReader::new(child.stdout.take().expect("a pipe"));
+        output.read_line(&mut line).await.expect("a line");
         let address = line
             .trim()
             .strip_prefix("ready: http://")
@@ -82,18 +82,27 @@ impl Shop {
         shop
     }
 
-    async fn ask(&self, method: &str, path: &str, headers: &[(&str, &str)], body: &str) -> Answer {
+    async fn request(
+        &self,
+        method: &str,
+        path: &str,
+        headers: &[(&str, &str)],
+        body: &str,
+    ) -> RawResponse {
         let request = raw::request(method, path, headers, body.as_bytes());
         raw::exchange(self.address, &request)
             .await
-            .expect("an answer")
+            .expect("a response")
     }
 
     /// Submits the payment form. Returns the cookie in the form in which a browser sends it back.
     async fn pay(&self) -> String {
-        let answer = self.ask("POST", ANN, &[], "").await;
-        assert_eq!((answer.status, answer.header("location")), (303, Some(ANN)));
-        let cookie = answer
+        let response = self.request("POST", ANN, &[], "").await;
+        assert_eq!(
+            (response.status, response.header("location")),
+            (303, Some(ANN))
+        );
+        let cookie = response
             .header("set-cookie")
             .and_then(|cookie| cookie.split(';').next());
         cookie.expect("a cookie").to_owned()
@@ -101,11 +110,11 @@ impl Shop {
 
     /// Returns the total on a page and the server that it was read from, or `None` for a 503 response.
     async fn shows(&self, path: &str, cookie: &str) -> Option<(u32, String)> {
-        let answer = self.ask("GET", path, &[("Cookie", cookie)], "").await;
-        if answer.status == 503 {
+        let response = self.request("GET", path, &[("Cookie", cookie)], "").await;
+        if response.status == 503 {
             return None;
         }
-        let page = String::from_utf8_lossy(&answer.body);
+        let page = String::from_utf8_lossy(&response.body);
         let mut bold = page
             .split("<b>")
             .skip(1)
@@ -159,7 +168,7 @@ async fn the_command_of_the_manual_serves_a_page_that_shows_a_payment_at_once() 
     let shop =
         Shop::start(Command::new(built("examples/with-servers")).arg(built("examples/shop"))).await;
     assert_eq!(
-        shop.ask("GET", "/", &[], "").await.header("location"),
+        shop.request("GET", "/", &[], "").await.header("location"),
         Some(ANN)
     );
     // Simulate a second device, which has no cookie.
@@ -174,22 +183,21 @@ async fn the_command_of_the_manual_serves_a_page_that_shows_a_payment_at_once() 
     .await;
 
     let page = shop
-        .ask("GET", "/customers/%3Cscript%3E%26lt;", &[], "")
+        .request("GET", "/customers/%3Cscript%3E%26lt;", &[], "")
         .await
         .body;
     assert!(String::from_utf8_lossy(&page).contains("<h1>&lt;script>&amp;lt; has paid"));
     for name in ["a%00", &"a".repeat(101)] {
-        let refusal = shop
-            .ask("POST", &format!("/customers/{name}"), &[], "")
+        let rejection = shop
+            .request("POST", &format!("/customers/{name}"), &[], "")
             .await;
-        assert_eq!(refusal.status, 400);
-        assert!(String::from_utf8_lossy(&refusal.body).contains("must have 1 to 100 bytes"));
+        assert_eq!(rejection.status, 400);
+        assert!(String::from_utf8_lossy(&rejection.body).contains("must have 1 to 100 bytes"));
     }
 }
 
 #[tokio::test]
-async fn the_cookie_alone_is_enough_a_bad_one_is_no_error_and_without_servers_the_page_says_to_come_again()
- {
+async fn the_cookie_suffices_a_bad_one_is_ignored_and_an_outage_gives_503() {
     let servers = Servers::start();
     let shop = servers.shop().await;
     let paid = pay_and_reload(&shop, async |_| {
@@ -210,7 +218,7 @@ async fn the_cookie_alone_is_enough_a_bad_one_is_no_error_and_without_servers_th
             "{bad}"
         );
     }
-    let metrics = String::from_utf8(shop.ask("GET", "/metrics", &[], "").await.body).unwrap();
+    let metrics = String::from_utf8(shop.request("GET", "/metrics", &[], "").await.body).unwrap();
     let page = include_str!("../../../../crates/freshness/README.md");
     let names: Vec<_> = metrics
         .lines()
@@ -226,8 +234,8 @@ async fn the_cookie_alone_is_enough_a_bad_one_is_no_error_and_without_servers_th
 
     drop(servers);
     until("the shop says to come again", || async {
-        let answer = shop.ask("GET", ANN, &[], "").await;
-        (answer.status, answer.header("retry-after")) == (503, Some("1"))
+        let response = shop.request("GET", ANN, &[], "").await;
+        (response.status, response.header("retry-after")) == (503, Some("1"))
     })
     .await;
 }
@@ -243,11 +251,11 @@ async fn a_payment_by_webhook_shows_as_soon_as_the_worker_is_done() {
         let amount = r#"","amount":10,"rest":""#;
         assert_eq!(
             site.consumed
-                .deliver_noted(&paid.to_string(), "ann", amount)
+                .deliver_with_note(&paid.to_string(), "ann", amount)
                 .await,
             202
         );
-        site.emptied().await;
+        site.until_drained().await;
         String::new()
     })
     .await;
@@ -259,7 +267,7 @@ async fn a_payment_by_webhook_shows_as_soon_as_the_worker_is_done() {
     ];
     for headers in [&signed[..], &[]] {
         let forged = shop
-            .ask(
+            .request(
                 "POST",
                 "/hooks",
                 headers,
@@ -275,18 +283,21 @@ async fn a_payment_by_webhook_shows_as_soon_as_the_worker_is_done() {
 }
 
 #[tokio::test]
-async fn a_webhook_that_comes_again_after_a_kill_is_committed_anew_and_paid_once() {
+async fn a_webhook_that_is_redelivered_after_a_kill_is_committed_anew_and_paid_once() {
     let (servers, site) = (Servers::start(), WorkerSite::new("").await);
     let shop = servers.shop().await;
     site.edit(&site.url, &format!("http://{}/hooks", shop.address));
     site.edit("attempts = 3", "attempts = 100");
     let amount = r#"","amount":10,"rest":""#;
-    assert_eq!(site.consumed.deliver_noted("1", "ann", amount).await, 202);
+    assert_eq!(
+        site.consumed.deliver_with_note("1", "ann", amount).await,
+        202
+    );
     site.killed_at("after-effect", 0).await;
     let sql = servers.primary.connect("postgres").await.unwrap();
     let first = sql.ask("SELECT xmin FROM payments").await;
     let _worker = site.worker("").await;
-    site.emptied().await;
+    site.until_drained().await;
     let rows = format!("SELECT amount, xmin::text <> '{first}' FROM payments");
     assert!(!first.is_empty());
     assert_eq!(sql.ask(&rows).await, "10|t");

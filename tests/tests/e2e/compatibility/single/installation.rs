@@ -8,7 +8,7 @@ use data_encoding::HEXLOWER;
 use hookgate_tests::gateway::{self, Gateway};
 use hookgate_tests::http_server::{MockServer, RecordedRequest};
 use hookgate_tests::poll::until_zero;
-use hookgate_tests::provider::{Answer, Connection, Signed};
+use hookgate_tests::provider::{Connection, Response, Signed};
 use hookgate_tests::sign;
 use ring::digest::{SHA256, digest};
 use serde_json::{Value, json};
@@ -17,7 +17,7 @@ use tokio::process::Command;
 
 use crate::compatibility::deployment::{ORDERS_SECRET, ParkingStore, SECRETS, release_directory};
 use crate::compatibility::remote_store::RemoteStore;
-use crate::world;
+use crate::setup;
 
 const ADMIN_TOKEN: &str = "the-admin-token-of-the-fixtures";
 const ENCRYPTION_KEY: &str = "the-key-that-encrypts-the-control-store";
@@ -50,9 +50,9 @@ impl Installation {
             .map(|file| fs::read_to_string(file).unwrap())
             .concat()
             .replace("@APPLICATION@", &application.address.to_string())
-            .replace("@ADMIN_PORT@", &world::port().to_string())
-            .replace("@PLUGIN_CACHE@", world::PLUGIN_CACHE);
-        let directory = world::directory();
+            .replace("@ADMIN_PORT@", &setup::port().to_string())
+            .replace("@PLUGIN_CACHE@", setup::PLUGIN_CACHE);
+        let directory = setup::directory();
         let path = directory.path();
         fs::copy(common.join("envelope.wasm"), path.join("envelope.wasm")).unwrap();
         // The URLs in the control store cannot name a free port, so the application also acts as their proxy.
@@ -139,12 +139,12 @@ impl Installation {
         assert!(status.success(), "{status}");
     }
 
-    pub async fn deliver(&self, request: &Signed) -> Answer {
+    pub async fn deliver(&self, request: &Signed) -> Response {
         self.gateway().send(request).await
     }
 
     /// Sends the event `KEY-NUMBER`. The second event of each key is too large for the queue.
-    pub async fn send(&self, source: &str, id: &str) -> Answer {
+    pub async fn send(&self, source: &str, id: &str) -> Response {
         let (key, number) = id.split_once('-').unwrap();
         let note = "12 € für Zoë ".repeat(if number == "2" { 8000 } else { 1 });
         let lines = r#"[{"id":"line-1"},{"id":"line-2"},{"id":"line-3"}]"#;
@@ -158,7 +158,7 @@ impl Installation {
     }
 
     /// Sends a request such as `GET tenants` to the management API.
-    pub async fn api_as(&self, token: &str, line: &str, body: Value) -> Answer {
+    pub async fn api_as(&self, token: &str, line: &str, body: Value) -> Response {
         let request = Signed::api(token, line, body.to_string());
         Connection::to(self.gateway().api.unwrap())
             .send(&request)
@@ -167,9 +167,9 @@ impl Installation {
 
     /// Like [`Self::api_as`] with the admin token. Expects success, and returns the body.
     pub async fn api(&self, line: &str, body: Value) -> Value {
-        let answer = self.api_as(ADMIN_TOKEN, line, body).await;
-        let body: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
-        assert!(answer.status < 300, "{line}: {body}");
+        let response = self.api_as(ADMIN_TOKEN, line, body).await;
+        let body: Value = serde_json::from_slice(&response.body).unwrap_or_default();
+        assert!(response.status < 300, "{line}: {body}");
         body
     }
 
@@ -193,8 +193,9 @@ impl Installation {
             let items = list["items"].as_array().unwrap().iter();
             items.map(|item| item[field].as_u64().unwrap()).sum()
         };
-        let what = format!("events differ from 0 queued, {waiting} waiting and {parked} parked");
-        until_zero(&what, || async {
+        let description =
+            format!("events differ from 0 queued, {waiting} waiting and {parked} parked");
+        until_zero(&description, || async {
             let queued = self.queued().await.len();
             let stored = total("GET backlogs", "events").await.abs_diff(waiting)
                 + total("GET parked", "count").await.abs_diff(parked);

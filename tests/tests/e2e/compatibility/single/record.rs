@@ -15,7 +15,7 @@ use crate::compatibility::deployment::{
     ORDERS_SECRET, ParkingStore, release_directory, write_json,
 };
 use crate::compatibility::{files, openapi};
-use crate::world;
+use crate::setup;
 
 /// The commands and requests whose results are recorded, in addition to each event's timeline.
 const QUERIES: [&str; 17] = [
@@ -48,14 +48,14 @@ fn failing_application(request: &RecordedRequest) -> u16 {
 
 /// Compiles the crate that `plugin new --transform` creates, without this machine's paths in its panic messages.
 async fn compile_transform(fixtures: &Path) {
-    let directory = world::directory();
+    let directory = setup::directory();
     succeed(command(directory.path()).args(["plugin", "new", "envelope", "--transform"])).await;
     let flags = format!("--remap-path-prefix={}=", std::env::var("HOME").unwrap());
     let mut build = command(directory.path());
     build
         .args(["plugin", "build", "envelope", "--out"])
         .arg(fixtures)
-        .env("CARGO_TARGET_DIR", world::PLUGIN_CRATES)
+        .env("CARGO_TARGET_DIR", setup::PLUGIN_CRATES)
         .env("CARGO_TARGET_WASM32_UNKNOWN_UNKNOWN_RUSTFLAGS", flags);
     succeed(&mut build).await;
 }
@@ -117,12 +117,12 @@ async fn send(site: &Installation, batches: &[(&str, &str)]) -> Vec<RecordedEven
     let mut events = Vec::new();
     for &(source, ids) in batches {
         for id in ids.split(' ') {
-            let answer = site.send(source, id).await;
-            assert_eq!(answer.status, 202, "{id}");
+            let reply = site.send(source, id).await;
+            assert_eq!(reply.status, 202, "{id}");
             events.push(RecordedEvent {
                 source: source.into(),
                 id: id.into(),
-                response: serde_json::from_slice(&answer.body).unwrap(),
+                response: serde_json::from_slice(&reply.body).unwrap(),
             });
         }
     }
@@ -135,7 +135,7 @@ async fn fill_segment(site: &Installation) {
     let note = "x".repeat(120_000);
     let send = async |number: usize| {
         let id = format!("padding-{number}");
-        let order = world::order("acme/padding", ORDERS_SECRET, &id, &id, &note);
+        let order = setup::order("acme/padding", ORDERS_SECRET, &id, &id, &note);
         assert_eq!(site.deliver(&order).await.status, 202);
     };
     // Concurrent events share the history's transactions, which keeps SQLite's write-ahead log small.
@@ -152,7 +152,7 @@ async fn run_worker(site: &Installation, store: ParkingStore) -> Vec<RecordedEve
     ];
     let mut events = send(site, &first).await;
     assert!(site.send("acme/orders", "delivered-1").await.duplicate);
-    let unsigned = world::order(
+    let unsigned = setup::order(
         "acme/orders",
         "a wrong secret",
         "rejected-1",
@@ -254,7 +254,7 @@ async fn record_store(release: &str, store: ParkingStore) {
     }
     let queue = site.queued().await;
     if store == ParkingStore::File {
-        let backup = world::directory();
+        let backup = setup::directory();
         site.run(&format!("backup {}", backup.path().display()))
             .await;
         archive(backup.path(), &site.fixtures.join(BACKUP)).await;

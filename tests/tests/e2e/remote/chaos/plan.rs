@@ -10,7 +10,7 @@ use hookgate::failpoint;
 use hookgate_backends::proxy::{self, Fault};
 use hookgate_tests::provider::Signed;
 
-use super::super::site::{Kind, Site};
+use super::super::site::{RemoteSite, StoreKind};
 
 /// The fail points at which a gateway kills itself.
 pub const FAIL_POINTS: [&str; 9] = [
@@ -27,19 +27,19 @@ pub const FAIL_POINTS: [&str; 9] = [
 
 /// The way in which a gateway is killed.
 #[derive(Debug, Clone)]
-pub enum Death {
+pub enum Crash {
     /// The gateway kills itself at this fail point, after passing it this many times.
     At(&'static str, usize),
     /// The test kills the gateway after the providers have read this many more responses.
-    AfterAnswers(usize),
+    AfterResponses(usize),
 }
 
-impl Death {
+impl Crash {
     /// Returns the value for the `FAILPOINTS` environment variable.
     pub fn failpoints(&self) -> String {
         match self {
-            Self::At(place, passes) => format!("{place}={passes}*off->return"),
-            Self::AfterAnswers(_) => String::new(),
+            Self::At(point, passes) => format!("{point}={passes}*off->return"),
+            Self::AfterResponses(_) => String::new(),
         }
     }
 }
@@ -65,7 +65,7 @@ impl Event {
     }
 
     /// Returns a delivery of this event, signed with the current time.
-    pub fn signed(&self, site: &Site) -> Signed {
+    pub fn signed(&self, site: &RemoteSite) -> Signed {
         match self.is_letter {
             true => site.letter(&self.id, &self.group),
             false => site.order(&self.id, &self.group),
@@ -79,13 +79,13 @@ pub struct Plan {
     /// The seed from which this plan was generated.
     pub seed: u64,
     /// The kind of claim store.
-    pub kind: Kind,
+    pub kind: StoreKind,
     /// The events of all providers.
     pub events: Vec<Event>,
     /// Sequences of event indexes. Each event is delivered after its predecessor has received a 2xx.
     pub lines: Vec<Vec<usize>>,
     /// For each slot, how its successive gateways are killed. The last gateway of a slot keeps running.
-    pub deaths: Vec<Vec<Death>>,
+    pub crashes: Vec<Vec<Crash>>,
 }
 
 impl Plan {
@@ -94,26 +94,26 @@ impl Plan {
         let mut rng = Rng::with_seed(seed);
         let mut plan = Self {
             seed,
-            kind: Kind::PROXIED[usize::from(seed % 2 == 1)],
+            kind: StoreKind::PROXIED[usize::from(seed % 2 == 1)],
             events: Vec::new(),
             lines: Vec::new(),
-            deaths: Vec::new(),
+            crashes: Vec::new(),
         };
         for number in 0..rng.usize(5..=7) {
             plan.line(number, &mut rng);
         }
         for gateway in 0..rng.usize(2..=3) {
             let count = rng.usize(1..=2);
-            let mut deaths: Vec<_> = (0..count)
-                .map(|_| death(rng.usize(0..10), &mut rng))
+            let mut crashes: Vec<_> = (0..count)
+                .map(|_| crash(rng.usize(0..10), &mut rng))
                 .collect();
             // The first gateway's first kill cycles through all kinds as the seed increases, so that every fail point
             // is covered.
             if gateway == 0 {
                 let kinds = FAIL_POINTS.len() as u64 + 1;
-                deaths[0] = death(usize::try_from(seed % kinds).unwrap_or_default(), &mut rng);
+                crashes[0] = crash(usize::try_from(seed % kinds).unwrap_or_default(), &mut rng);
             }
-            plan.deaths.push(deaths);
+            plan.crashes.push(crashes);
         }
         plan
     }
@@ -123,10 +123,10 @@ impl Plan {
         // Some sequences share a message group.
         let group = format!("group-{}", if number > 3 { number - 2 } else { number });
         let mut line = Vec::new();
-        for place in 0..rng.usize(4..=7) {
+        for position in 0..rng.usize(4..=7) {
             line.push(self.events.len());
             self.events.push(Event {
-                id: format!("event-{number}-{place}"),
+                id: format!("event-{number}-{position}"),
                 group: group.clone(),
                 is_letter,
                 copies: [1, 1, 1, 2, 3][rng.usize(0..5)],
@@ -136,16 +136,16 @@ impl Plan {
     }
 }
 
-fn death(kind: usize, rng: &mut Rng) -> Death {
+fn crash(kind: usize, rng: &mut Rng) -> Crash {
     match FAIL_POINTS.get(kind) {
         // A claim is released only after a failure, which is rare, so kill the gateway on the first pass.
-        Some(&failpoint::BEFORE_RELEASE) => Death::At(failpoint::BEFORE_RELEASE, 0),
-        Some(place) => Death::At(place, rng.usize(0..6)),
-        None => Death::AfterAnswers(rng.usize(1..10)),
+        Some(&failpoint::BEFORE_RELEASE) => Crash::At(failpoint::BEFORE_RELEASE, 0),
+        Some(point) => Crash::At(point, rng.usize(0..6)),
+        None => Crash::AfterResponses(rng.usize(1..10)),
     }
 }
 
-fn everywhere(rng: &mut Rng) -> Vec<(f64, Fault)> {
+fn network_faults(rng: &mut Rng) -> Vec<(f64, Fault)> {
     vec![
         (0.05, Fault::Refuse),
         (0.06, Fault::Delay(Duration::from_millis(rng.u64(20..200)))),
@@ -162,7 +162,7 @@ fn everywhere(rng: &mut Rng) -> Vec<(f64, Fault)> {
 /// Returns the fault plan for the proxy between a gateway and AWS. Rejections are injected only once the gateway is
 /// serving, because at startup they would count as configuration errors.
 pub fn faults_of_aws(seed: u64, serves: bool) -> proxy::Plan {
-    let mut faults = everywhere(&mut Rng::with_seed(seed));
+    let mut faults = network_faults(&mut Rng::with_seed(seed));
     faults.extend([
         (0.02, Fault::aws(400, "ThrottlingException")),
         (0.02, Fault::aws(500, "InternalServerError")),
@@ -175,7 +175,7 @@ pub fn faults_of_aws(seed: u64, serves: bool) -> proxy::Plan {
 
 /// Returns the fault plan for the proxy between a gateway and Redis.
 pub fn faults_of_redis(seed: u64) -> proxy::Plan {
-    let mut faults = everywhere(&mut Rng::with_seed(!seed));
+    let mut faults = network_faults(&mut Rng::with_seed(!seed));
     faults.push((
         0.03,
         Fault::redis("LOADING Redis is loading the dataset in memory"),

@@ -11,12 +11,12 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use fastrand::Rng;
-use hookgate_tests::provider::{Answer, Connection};
+use hookgate_tests::provider::{Connection, Response};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use super::super::site::Site;
+use super::super::site::RemoteSite;
 use super::plan::Plan;
 
 /// The maximum number of attempts for one event. A gateway restarts and a lease expires long before this limit.
@@ -24,46 +24,46 @@ const ATTEMPTS: usize = 400;
 
 /// The journal entry for one event.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Seen {
+pub struct EventLog {
     /// The journal time at which the event's first request started.
     pub first_sent: Option<u64>,
     /// The journal time at which the event's first 2xx had been read completely.
     pub acknowledged: Option<u64>,
     /// The number of 2xx responses for the event.
-    pub promises: usize,
+    pub successes: usize,
 }
 
 /// The state that all simulated providers share.
 pub struct Providers {
     /// The plan that lists the events to deliver.
     pub plan: Plan,
-    site: Arc<Site>,
+    site: Arc<RemoteSite>,
     /// The address of the current or most recent gateway in each slot.
     pub gateways: Vec<watch::Sender<Option<SocketAddr>>>,
     /// The number of responses that were read completely.
-    pub answers: watch::Sender<usize>,
+    pub responses: watch::Sender<usize>,
     deliveries: AtomicUsize,
     time: AtomicU64,
     journal: Mutex<Journal>,
 }
 
 struct Journal {
-    seen: Vec<Seen>,
-    wrong: Vec<String>,
+    seen: Vec<EventLog>,
+    errors: Vec<String>,
 }
 
 impl Providers {
     /// Creates the providers without starting them.
-    pub fn new(plan: Plan, site: Arc<Site>) -> Self {
-        let gateways = plan.deaths.iter().map(|_| watch::channel(None).0);
+    pub fn new(plan: Plan, site: Arc<RemoteSite>) -> Self {
+        let gateways = plan.crashes.iter().map(|_| watch::channel(None).0);
         Self {
             gateways: gateways.collect(),
-            answers: watch::channel(0).0,
+            responses: watch::channel(0).0,
             deliveries: AtomicUsize::new(0),
             time: AtomicU64::new(0),
             journal: Mutex::new(Journal {
-                seen: vec![Seen::default(); plan.events.len()],
-                wrong: Vec::new(),
+                seen: vec![EventLog::default(); plan.events.len()],
+                errors: Vec::new(),
             }),
             plan,
             site,
@@ -71,7 +71,7 @@ impl Providers {
     }
 
     /// Returns the journal entries of all events.
-    pub fn seen(&self) -> Vec<Seen> {
+    pub fn seen(&self) -> Vec<EventLog> {
         self.journal().seen.clone()
     }
 
@@ -93,7 +93,7 @@ impl Providers {
             });
         }
         while lines.join_next().await.is_some() {}
-        std::mem::take(&mut self.journal().wrong)
+        std::mem::take(&mut self.journal().errors)
     }
 
     /// Delivers every event again to the gateway at `to`.
@@ -105,18 +105,18 @@ impl Providers {
                 last = self
                     .attempt(event, &mut connection, Duration::from_secs(20))
                     .await;
-                if last.as_ref().is_some_and(Answer::is_promise) {
+                if last.as_ref().is_some_and(Response::is_success) {
                     break;
                 }
                 tokio::time::sleep(Duration::from_millis(50)).await;
             }
-            if !last.as_ref().is_some_and(Answer::is_promise) {
-                self.accuse(format!(
+            if !last.as_ref().is_some_and(Response::is_success) {
+                self.record_error(format!(
                     "delivered again, event {event} was answered {last:?}"
                 ));
             }
         }
-        std::mem::take(&mut self.journal().wrong)
+        std::mem::take(&mut self.journal().errors)
     }
 
     /// Delivers concurrent copies of an event. Each copy retries independently.
@@ -125,26 +125,30 @@ impl Providers {
         for copy in 0..self.plan.events[event].copies {
             let providers = Arc::clone(self);
             let seed = self.plan.seed << 16 | (event as u64) << 4 | copy as u64;
-            copies.spawn(async move { providers.persist(event, Rng::with_seed(seed)).await });
+            copies.spawn(async move {
+                providers
+                    .retry_until_accepted(event, Rng::with_seed(seed))
+                    .await
+            });
         }
         while copies.join_next().await.is_some() {}
     }
 
-    async fn persist(&self, event: usize, mut rng: Rng) {
+    async fn retry_until_accepted(&self, event: usize, mut rng: Rng) {
         for _ in 0..ATTEMPTS {
             let gateway = rng.usize(0..self.gateways.len());
-            let patience = Duration::from_millis([400, 1500, 8000][rng.usize(0..3)]);
+            let limit = Duration::from_millis([400, 1500, 8000][rng.usize(0..3)]);
             let at = *self.gateways[gateway].borrow();
             if let Some(at) = at {
-                let answer = self.attempt(event, &mut Connection::to(at), patience).await;
-                if answer.is_some_and(|answer| answer.is_promise()) {
+                let response = self.attempt(event, &mut Connection::to(at), limit).await;
+                if response.is_some_and(|response| response.is_success()) {
                     return;
                 }
             }
             // Pause between retries like a real provider, but for a much shorter time.
             tokio::time::sleep(Duration::from_millis(rng.u64(20..250))).await;
         }
-        self.accuse(format!("event {event} was refused {ATTEMPTS} times"));
+        self.record_error(format!("event {event} was refused {ATTEMPTS} times"));
     }
 
     /// Delivers an event once. Returns `None` if no complete response arrived in time.
@@ -152,36 +156,36 @@ impl Providers {
         &self,
         event: usize,
         to: &mut Connection,
-        patience: Duration,
-    ) -> Option<Answer> {
+        limit: Duration,
+    ) -> Option<Response> {
         let signed = self.plan.events[event].signed(&self.site);
         let sent = self.now();
         self.journal().seen[event].first_sent.get_or_insert(sent);
         self.deliveries.fetch_add(1, Ordering::Relaxed);
-        let answer = timeout(patience, to.deliver(&signed)).await.ok()?.ok()?;
+        let response = timeout(limit, to.deliver(&signed)).await.ok()?.ok()?;
         let read = self.now();
-        self.answers.send_modify(|answers| *answers += 1);
-        let fits = match answer.status {
-            202 => !answer.duplicate,
-            200 => answer.duplicate,
-            409 | 429 | 503 => answer.retry_after.is_some(),
+        self.responses.send_modify(|responses| *responses += 1);
+        let is_expected = match response.status {
+            202 => !response.duplicate,
+            200 => response.duplicate,
+            409 | 429 | 503 => response.retry_after.is_some(),
             // A 404 comes from another run's gateway that has reused a killed gateway's port.
             404 => true,
             _ => false,
         };
-        if !fits {
-            self.accuse(format!("event {event} was answered {answer:?}"));
+        if !is_expected {
+            self.record_error(format!("event {event} was answered {response:?}"));
         }
-        if answer.is_promise() {
+        if response.is_success() {
             let seen = &mut self.journal().seen[event];
             seen.acknowledged.get_or_insert(read);
-            seen.promises += 1;
+            seen.successes += 1;
         }
-        Some(answer)
+        Some(response)
     }
 
-    fn accuse(&self, what: String) {
-        self.journal().wrong.push(what);
+    fn record_error(&self, description: String) {
+        self.journal().errors.push(description);
     }
 
     fn journal(&self) -> MutexGuard<'_, Journal> {

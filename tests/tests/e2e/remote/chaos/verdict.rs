@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::super::site::Message;
 use super::plan::Event;
-use super::providers::Seen;
+use super::providers::EventLog;
 
 /// The result of checking the queue.
 #[derive(Debug, Default)]
@@ -18,51 +18,51 @@ pub struct Verdict {
     /// The number of event pairs to which the ordering guarantee applies.
     pub ordered_pairs: usize,
     /// A description of every violated guarantee.
-    pub wrong: Vec<String>,
+    pub errors: Vec<String>,
 }
 
 impl Verdict {
     /// Checks the queue's messages, given in queue order, against the events and their journal entries.
-    pub fn of(events: &[(Event, Bytes)], seen: &[Seen], queue: &[Message]) -> Self {
-        let mut places: HashMap<(&str, &str), Vec<&Message>> = HashMap::new();
+    pub fn of(events: &[(Event, Bytes)], seen: &[EventLog], queue: &[Message]) -> Self {
+        let mut by_event: HashMap<(&str, &str), Vec<&Message>> = HashMap::new();
         for message in queue {
             let key = (message.source.as_str(), message.id.as_str());
-            places.entry(key).or_default().push(message);
+            by_event.entry(key).or_default().push(message);
         }
         let mut verdict = Self::default();
         let mut firsts = Vec::new();
         for ((event, body), seen) in events.iter().zip(seen) {
-            let held = places.remove(&(event.source(), event.id.as_str()));
-            let held = held.unwrap_or_default();
-            verdict.count(event, seen, held.len());
-            let first = held.first().copied();
+            let queued = by_event.remove(&(event.source(), event.id.as_str()));
+            let queued = queued.unwrap_or_default();
+            verdict.count(event, seen, queued.len());
+            let first = queued.first().copied();
             verdict
-                .wrong
+                .errors
                 .extend(first.and_then(|message| altered(event, body, message)));
             firsts.push(first);
         }
-        let unknown = places.keys().map(|key| format!("{key:?} was never sent"));
-        verdict.wrong.extend(unknown);
+        let unknown = by_event.keys().map(|key| format!("{key:?} was never sent"));
+        verdict.errors.extend(unknown);
         verdict.order(events, seen, &firsts);
         verdict
     }
 
-    fn count(&mut self, event: &Event, seen: &Seen, times: usize) {
+    fn count(&mut self, event: &Event, seen: &EventLog, times: usize) {
         let id = &event.id;
         if times == 0 && seen.acknowledged.is_some() {
             self.lost += 1;
-            self.wrong.push(format!("{id} is LOST: it got a 2xx"));
+            self.errors.push(format!("{id} is LOST: it got a 2xx"));
         }
         if times > 1 {
             self.doubled += times - 1;
-            self.wrong
+            self.errors
                 .push(format!("{id} is in the queue {times} times"));
         }
     }
 
     /// Checks the ordering guarantee: if one event's 2xx was read before another event's first request started, the
     /// first event precedes the second in their message group.
-    fn order(&mut self, events: &[(Event, Bytes)], seen: &[Seen], firsts: &[Option<&Message>]) {
+    fn order(&mut self, events: &[(Event, Bytes)], seen: &[EventLog], firsts: &[Option<&Message>]) {
         let all = || events.iter().zip(seen).zip(firsts);
         for (((one, _), seen_one), first) in all() {
             for (((other, _), seen_other), second) in all() {
@@ -71,17 +71,17 @@ impl Verdict {
                 };
                 let is_group = (one.is_letter, &one.group) == (other.is_letter, &other.group);
                 if is_group != (first.group == second.group) {
-                    self.wrong
+                    self.errors
                         .push(format!("{} and {}: wrong groups", one.id, other.id));
                 }
-                let is_promised = matches!((seen_one.acknowledged, seen_other.first_sent),
+                let is_ordered = matches!((seen_one.acknowledged, seen_other.first_sent),
                     (Some(read), Some(sent)) if read < sent);
-                if !is_group || !is_promised {
+                if !is_group || !is_ordered {
                     continue;
                 }
                 self.ordered_pairs += 1;
-                if first.place > second.place {
-                    self.wrong
+                if first.position > second.position {
+                    self.errors
                         .push(format!("{} comes after {}", one.id, other.id));
                 }
             }
@@ -112,9 +112,9 @@ mod tests {
         }
     }
 
-    fn message(id: &str, place: u128) -> Message {
+    fn message(id: &str, position: u128) -> Message {
         Message {
-            place,
+            position,
             group: "acme.orders.g".into(),
             id: id.into(),
             source: "orders".into(),
@@ -123,11 +123,11 @@ mod tests {
         }
     }
 
-    fn said(queue: &[Message]) -> (usize, usize, String) {
-        let seen = |sent, read| Seen {
+    fn describe_errors(queue: &[Message]) -> (usize, usize, String) {
+        let seen = |sent, read| EventLog {
             first_sent: Some(sent),
             acknowledged: Some(read),
-            promises: 1,
+            successes: 1,
         };
         let verdict = Verdict::of(
             &[event("a"), event("b")].map(|event| (event, Bytes::from("body"))),
@@ -135,35 +135,50 @@ mod tests {
             queue,
         );
         assert!(queue.len() < 2 || verdict.ordered_pairs == 1);
-        (verdict.lost, verdict.doubled, verdict.wrong.join("; "))
+        (verdict.lost, verdict.doubled, verdict.errors.join("; "))
     }
 
     #[test]
-    fn what_is_lost_doubled_turned_round_or_altered_is_seen() {
+    fn lost_duplicated_reordered_and_altered_events_are_detected() {
         let (a, b) = (message("a", 1), message("b", 2));
-        assert_eq!(said(&[a.clone(), b.clone()]), (0, 0, String::new()));
-        let lost = said(std::slice::from_ref(&a));
+        assert_eq!(
+            describe_errors(&[a.clone(), b.clone()]),
+            (0, 0, String::new())
+        );
+        let lost = describe_errors(std::slice::from_ref(&a));
         assert!(lost.0 == 1 && lost.2.contains("b is LOST"), "{lost:?}");
-        let doubled = said(&[a.clone(), b.clone(), message("b", 3)]);
+        let doubled = describe_errors(&[a.clone(), b.clone(), message("b", 3)]);
         assert!(
             doubled.1 == 1 && doubled.2.contains("2 times"),
             "{doubled:?}"
         );
-        let turned = said(&[message("a", 3), b.clone()]);
+        let turned = describe_errors(&[message("a", 3), b.clone()]);
         assert!(turned.2.contains("a comes after b"), "{turned:?}");
         let group = Message {
             group: "acme.orders.h".into(),
             ..b.clone()
         };
-        assert!(said(&[a.clone(), group]).2.contains("wrong groups"));
+        assert!(
+            describe_errors(&[a.clone(), group])
+                .2
+                .contains("wrong groups")
+        );
         let body = Message {
             body: "other".into(),
             ..b.clone()
         };
-        assert!(said(&[a.clone(), body]).2.contains("another body"));
+        assert!(
+            describe_errors(&[a.clone(), body])
+                .2
+                .contains("another body")
+        );
         let head = serde_json::json!({ "flags": ["possible-duplicate"] });
         let flagged = Message { head, ..b.clone() };
-        assert!(said(&[a.clone(), flagged]).2.contains("flagged"));
-        assert!(said(&[a, b, message("c", 3)]).2.contains("never sent"));
+        assert!(describe_errors(&[a.clone(), flagged]).2.contains("flagged"));
+        assert!(
+            describe_errors(&[a, b, message("c", 3)])
+                .2
+                .contains("never sent")
+        );
     }
 }

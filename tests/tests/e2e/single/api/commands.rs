@@ -31,14 +31,14 @@ const COMMANDS: &str = r#"
 
 /// Starts a gateway whose API has a fixed port, which the commands find in the file. It uses TLS.
 async fn start() -> (SingleSite, Gateway) {
-    let (site, made) = (
+    let (site, created) = (
         site_with(""),
         rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap(),
     );
-    site.write("api.pem", &made.cert.pem());
-    site.write("api.key", &made.signing_key.serialize_pem());
+    site.write("api.pem", &created.cert.pem());
+    site.write("api.key", &created.signing_key.serialize_pem());
     site.write("admin.key", &format!("\u{feff}{ADMIN}\r\n"));
-    let api = API.replace(":0'", &format!(":{}'", world::port()));
+    let api = API.replace(":0'", &format!(":{}'", setup::port()));
     site.configure(&format!(
         "{api}tls_certificate = 'api.pem'\ntls_key = 'api.key'\n"
     ));
@@ -78,7 +78,7 @@ async fn commands_onboard_change_and_delete_a_tenant() {
 }
 
 #[tokio::test]
-async fn another_address_gets_only_the_token_that_is_given_for_it() {
+async fn another_address_gets_only_the_token_that_is_configured_for_it() {
     let site = site_with("");
     let gateway = site.serve().await;
     let api = format!("--api http://{}/api/v1/", gateway.api.unwrap());
@@ -118,7 +118,7 @@ async fn another_address_gets_only_the_token_that_is_given_for_it() {
 async fn deleting_a_route_warns_of_its_waiting_events() {
     let application = Application::start().await;
     let site = site_with("");
-    site.configure(&API.replace(":0'", &format!(":{}'", world::port())));
+    site.configure(&API.replace(":0'", &format!(":{}'", setup::port())));
     let gateway = site.serve().await;
     let client = Client::of(&gateway);
     client.onboard("acme", &application).await;

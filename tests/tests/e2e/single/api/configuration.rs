@@ -17,7 +17,7 @@ async fn a_reload_keeps_the_tenants_of_the_api_and_cannot_take_their_names_or_ke
         .await
     );
     send(&gateway, "filed", "a1").await;
-    emptied(&gateway).await;
+    until_drained(&gateway).await;
     send(&gateway, "acme", "a1").await;
     application.receives(&["filed a1", "acme a1"]).await;
     client.expect("PUT tenants/filed", json!({}), 409).await;
@@ -38,7 +38,7 @@ async fn a_reload_keeps_the_tenants_of_the_api_and_cannot_take_their_names_or_ke
     .await;
     let moved = format!(
         "{API}database = 'main'\n[databases.main]\nurl = 'postgres://nobody@127.0.0.1:{}/none'\n",
-        world::port()
+        setup::port()
     );
     assert!(!site.reload(&gateway, &moved).await);
     site.logs("the control store cannot move").await;

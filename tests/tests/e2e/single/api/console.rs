@@ -43,7 +43,7 @@ async fn tenants_are_set_up_with_forms() {
 }
 
 #[tokio::test]
-async fn visitors_reach_only_what_their_role_allows() {
+async fn visitors_are_limited_to_their_role() {
     run_in_browser("access", &[]).await;
 }
 
@@ -55,7 +55,7 @@ async fn pages_are_accessible() {
 #[tokio::test]
 async fn the_worker_may_be_another_process() {
     let database = Postgres::shared().database().await.unwrap();
-    let port = world::port().to_string();
+    let port = setup::port().to_string();
     run_in_browser(
         "roles",
         &[("POSTGRES_URL", &database.url), ("QUEUE_PORT", &port)],

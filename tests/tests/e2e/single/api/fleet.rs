@@ -68,7 +68,7 @@ async fn running_and_restarted_gateways_accept_and_deliver_while_postgres_is_sto
     Client::of(&gateway)
         .expect("GET tenants", json!({}), 503)
         .await;
-    emptied(&gateway).await;
+    until_drained(&gateway).await;
     gateway.kill().await.unwrap();
 
     let (gateway, without_snapshot) = (site.serve().await, new.serve().await);
@@ -88,7 +88,7 @@ async fn running_and_restarted_gateways_accept_and_deliver_while_postgres_is_sto
 }
 
 #[tokio::test]
-async fn a_worker_that_is_cut_off_holds_the_events_of_a_changed_tenant_and_delivers_the_others() {
+async fn a_worker_that_is_cut_off_delays_the_events_of_a_changed_tenant_and_delivers_the_others() {
     let (old, new, other) = (
         Application::start().await,
         Application::start().await,
@@ -102,7 +102,7 @@ async fn a_worker_that_is_cut_off_holds_the_events_of_a_changed_tenant_and_deliv
     let sections = format!(
         "{}[queue.listen]\naddress = '127.0.0.1:{}'\naccess_keys.worker = 'file:admin.key'\n[worker]\nmax_in_flight = 10\nadmin_listen = '127.0.0.1:0'\n",
         shared("env:DATABASE"),
-        world::port()
+        setup::port()
     );
     let site = site_with(&sections);
     let serve = |name, url: &str| {
@@ -173,11 +173,11 @@ async fn a_machine_that_was_down_during_a_deletion_removes_its_own_data() {
     assert_eq!(site.run("migrate", 0).await, "");
     let (gateway, running) = (site.serve().await, other.serve().await);
     let client = Client::of(&running);
-    application.mock.refuse("/acme/orders p1", 422);
+    application.mock.reject("/acme/orders p1", 422);
     client.onboard("acme", &application).await;
     send(&gateway, "acme", "p1").await;
     site.finds("--state parked", &["p1"]).await;
-    emptied(&gateway).await;
+    until_drained(&gateway).await;
     gateway.kill().await.unwrap();
 
     client.expect("DELETE tenants/acme", json!({}), 202).await;

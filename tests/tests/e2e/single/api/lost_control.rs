@@ -12,7 +12,7 @@ async fn follow_runbook(site: &SingleSite, database: &Sql, words: &str) {
     let (_, rest) = RUNBOOK
         .split_once("\n## The control store is lost\n")
         .unwrap();
-    let commands = world::blocks(rest.split("\n## ").next().unwrap(), "sh").concat();
+    let commands = setup::blocks(rest.split("\n## ").next().unwrap(), "sh").concat();
     assert_eq!(commands.lines().count(), 4, "each command needs a test");
     let command = commands.lines().find(|line| line.contains(words)).unwrap();
     let programs = [
@@ -53,8 +53,8 @@ async fn console_overview(gateway: &Gateway) -> String {
         headers: vec![("x-user".into(), "ann".into())],
         body: Vec::new().into(),
     };
-    let answer = Connection::to(gateway.api.unwrap()).deliver(&request).await;
-    String::from_utf8_lossy(&answer.unwrap().body).into()
+    let response = Connection::to(gateway.api.unwrap()).deliver(&request).await;
+    String::from_utf8_lossy(&response.unwrap().body).into()
 }
 
 #[tokio::test]
@@ -69,7 +69,7 @@ async fn a_database_with_all_stores_is_restored_while_processes_run() {
     Client::of(&gateway).onboard("acme", &application).await;
     send(&gateway, "acme", "a1").await;
     site.finds("--state delivered", &["a1"]).await;
-    emptied(&gateway).await;
+    until_drained(&gateway).await;
     follow_runbook(&site, &database, "pg_dump").await;
 
     let database = replace_with_empty(&database).await;

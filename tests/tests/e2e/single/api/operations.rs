@@ -68,7 +68,7 @@ impl Platform {
                 "{}[history]\ndatabase = 'main'\n[parking]\ndatabase = 'main'\n[worker]\nadmin_listen = '127.0.0.1:0'\n\
                  [queue.listen]\naddress = '127.0.0.1:{}'\naccess_keys.worker = 'file:admin.key'\n",
                 shared(url),
-                world::port()
+                setup::port()
             )
         });
         let site = site_with(&(stores + &global(&archive)));
@@ -107,15 +107,15 @@ impl Platform {
 
     /// `a1` is parked only at the global destination, and `p1` only at the tenants' own. The key of `h1` is a digest.
     async fn park_events(&self) {
-        self.archive.mock.refuse("/acme/orders a1", 422);
+        self.archive.mock.reject("/acme/orders a1", 422);
         for (tenant, application) in [("acme", &self.own), ("acme-2", &self.other)] {
             for (id, key) in [("a1", "a"), ("p1", "p"), ("p2", "p"), ("h1", "é")] {
                 if ["p1", "h1"].contains(&id) {
                     application
                         .mock
-                        .refuse(&format!("/{tenant}/orders {id}"), 422);
+                        .reject(&format!("/{tenant}/orders {id}"), 422);
                 }
-                let order = world::order(&format!("{tenant}/orders"), SECRET, id, key, "");
+                let order = setup::order(&format!("{tenant}/orders"), SECRET, id, key, "");
                 self.gateway.assert_status(&order, 202).await;
             }
         }
@@ -217,7 +217,7 @@ impl Platform {
             json!({ "action": "skip", "filter": { "key": "acme.orders.p" }, "reason": "obsolete" });
         tenant.post("parked", skip, 200).await;
         self.own.receives(&["acme a1", "acme p2"]).await;
-        self.own.mock.heal();
+        self.own.mock.recover();
         tenant
             .post(
                 "parked?dry_run=true",
@@ -451,14 +451,14 @@ async fn the_parked_keys_of_other_tenants_do_not_show_in_the_pages() {
         ..
     } = &Platform::start(None).await;
     for (name, application, keys) in [("acme-2", other, 250), ("acme", own, 5)] {
-        application.mock.object(|_| Some("rejected"));
+        application.mock.reject_if(|_| Some("rejected"));
         // These keys become digests, which all tenants share one range for.
         for key in (0..keys).map(|n| format!("é{n}")) {
-            let order = world::order(&format!("{name}/orders"), SECRET, &key[2..], &key, "");
+            let order = setup::order(&format!("{name}/orders"), SECRET, &key[2..], &key, "");
             gateway.assert_status(&order, 202).await;
         }
     }
-    emptied(gateway).await;
+    until_drained(gateway).await;
     until("the keys are parked", async || {
         column(&admin.get("parked").await, "/key").len() == 5
     })

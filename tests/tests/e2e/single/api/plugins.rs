@@ -7,7 +7,7 @@ use super::*;
 /// Returns the `hmac` plugin under the name `hmax`, which no gateway has.
 fn component() -> Vec<u8> {
     let (mut bytes, name) = (
-        std::fs::read(world::plugin("hmac")).unwrap(),
+        std::fs::read(setup::plugin("hmac")).unwrap(),
         br#""name": "hmac""#,
     );
     let start = bytes.windows(name.len()).position(|window| window == name);

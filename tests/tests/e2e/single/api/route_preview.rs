@@ -3,7 +3,7 @@
 use super::*;
 
 fn record(site: &SingleSite, secret: &str, id: &str) {
-    let order = world::order("acme/orders", secret, id, "a", "");
+    let order = setup::order("acme/orders", secret, id, "a", "");
     let headers: std::collections::BTreeMap<_, _> = order.headers.into_iter().collect();
     let recording = json!([{
         "provider": "hmac", "scheme": "hmac", "kind": "webhook", "expect": "valid", "timestamp_now": 1_700_000_000,

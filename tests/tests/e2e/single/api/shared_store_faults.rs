@@ -8,7 +8,7 @@ use hookgate_tests::poll::DEADLINE;
 use tokio::process::Command;
 
 use super::*;
-use crate::remote::site::{Kind, Site as RemoteSite, stand_in};
+use crate::remote::site::{RemoteSite, StoreKind, emulator};
 use crate::worker::create_table;
 
 const LOST: &str = "is missing or empty";
@@ -25,7 +25,9 @@ struct Installation {
 
 impl Installation {
     async fn new(sections: &str) -> Self {
-        let remote = RemoteSite::new(Kind::DynamoDb).await.with_long_timeouts();
+        let remote = RemoteSite::new(StoreKind::DynamoDb)
+            .await
+            .with_long_timeouts();
         let database = Postgres::shared().database().await.unwrap();
         let application = Application::start().await;
         let sections = format!(
@@ -155,7 +157,7 @@ async fn each_fault_of_a_parking_schema_has_a_remedy() {
 
 #[tokio::test]
 async fn each_fault_of_a_parking_table_has_a_remedy() {
-    let endpoint = stand_in().endpoint();
+    let endpoint = emulator().endpoint();
     let sections =
         format!("[parking]\ntable = 'parking'\nregion = 'eu-central-1'\nendpoint = '{endpoint}'\n");
     let own = Installation::new(&sections).await;

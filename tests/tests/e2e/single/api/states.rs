@@ -45,10 +45,10 @@ async fn deleting_a_tenant_removes_its_parked_events_backlog_and_history_and_not
     for tenant in ["acme", "acme-2"] {
         application
             .mock
-            .refuse(&format!("/{tenant}/orders p1"), 422);
+            .reject(&format!("/{tenant}/orders p1"), 422);
         client.onboard(tenant, &application).await;
         send(&gateway, tenant, "p1").await;
-        emptied(&gateway).await;
+        until_drained(&gateway).await;
     }
     client.set_state("acme", "paused").await;
     send(&gateway, "acme", "w1").await;
@@ -98,7 +98,7 @@ async fn the_queued_events_of_a_deleted_tenant_are_discarded() {
     gateway.kill().await.unwrap();
 
     let gateway = site.serve().await;
-    emptied(&gateway).await;
+    until_drained(&gateway).await;
     application.receives(&["other a1"]).await;
     archive.receives(&["other a1"]).await;
     assert!(!site.run("parked list", 0).await.contains("acme"));
@@ -115,7 +115,7 @@ async fn the_time_of_a_pause_does_not_count_for_max_age() {
     site.configure(API);
     let gateway = site.serve().await;
     let client = Client::of(&gateway);
-    application.mock.refuse("/acme/orders a1", 503);
+    application.mock.reject("/acme/orders a1", 503);
     client.onboard("acme", &application).await;
     send(&gateway, "acme", "a1").await;
     gateway.until_dequeued().await;
@@ -126,6 +126,6 @@ async fn the_time_of_a_pause_does_not_count_for_max_age() {
     let before = failures();
     client.set_state("acme", "active").await;
     until("another attempt fails", async || failures() > before).await;
-    application.mock.heal();
+    application.mock.recover();
     application.receives(&["acme a1"]).await;
 }

@@ -81,7 +81,7 @@ fn note(id: &str) -> String {
 }
 
 async fn send_order(gateway: &Gateway, id: &str) {
-    let order = world::order("acme/orders", SECRET, id, "a", &note(id));
+    let order = setup::order("acme/orders", SECRET, id, "a", &note(id));
     gateway.assert_status(&order, 202).await;
 }
 
@@ -204,7 +204,7 @@ async fn run_row(site: &SingleSite, own: &Path, foreign: &Path, row: FaultRow) {
         damage(&site.path().join(store), store, fault);
     }
     let application = Application::start().await;
-    application.mock.object(|body| {
+    application.mock.reject_if(|body| {
         let order: Value = serde_json::from_slice(body).unwrap_or_default();
         (order["note"] != note(order["id"].as_str().unwrap_or_default()))
             .then_some("a changed body")

@@ -4,7 +4,7 @@ use super::*;
 
 /// Sends an order whose type is its id. All orders have the same key.
 async fn send_typed(gateway: &Gateway, id: &str) {
-    let order = world::order("acme/orders", SECRET, id, "customer", id);
+    let order = setup::order("acme/orders", SECRET, id, "customer", id);
     gateway.assert_status(&order, 202).await;
 }
 

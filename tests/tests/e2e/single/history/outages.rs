@@ -23,7 +23,7 @@ async fn survives(
     application
         .receives(&["acme a1", "acme a2", "acme a3"])
         .await;
-    emptied(&gateway).await;
+    until_drained(&gateway).await;
     gateway.assert_metric("hookgate_history_behind", 1).await;
 
     repair().await;
@@ -76,8 +76,8 @@ async fn events_are_delivered_while_postgres_is_locked() {
 #[allow(clippy::print_stderr, reason = "the notice that the test cannot run")]
 async fn events_are_delivered_while_the_disk_of_the_history_is_full() {
     const KIBIBYTES: usize = 4096;
-    let (site, place) = (SingleSite::new(""), world::directory());
-    let directory = place.path().join("disk");
+    let (site, location) = (SingleSite::new(""), setup::directory());
+    let directory = location.path().join("disk");
     let Some(disk) = Tmpfs::mount(directory.clone(), KIBIBYTES).await else {
         return eprintln!("a full disk is not tested, since mounting is not permitted");
     };

@@ -77,7 +77,7 @@ async fn killed_five_times(history: &str) {
     let environment = [ENVIRONMENT[0], ("FAILPOINT_TIMERS", "replay-lease=6000")];
     for calls in [1, 1500, 4000, 6500, 9000] {
         // Without responses, the job cannot end before the kill.
-        application.mock.fall_silent_after(Some(calls));
+        application.mock.hang_after(Some(calls));
         let gateway = Gateway::serve(site.path(), &environment).await;
         until_within(Duration::from_mins(2), "the job advances", async || {
             application.mock.calls() > calls
@@ -85,7 +85,7 @@ async fn killed_five_times(history: &str) {
         .await;
         gateway.kill().await.unwrap();
     }
-    application.mock.fall_silent_after(None);
+    application.mock.hang_after(None);
     let _gateway = site.serve().await;
     site.expect(
         "replays show 1 --follow",
@@ -126,8 +126,8 @@ async fn two_workers_run_a_job_once_and_a_stopped_key_stays_stopped_after_a_hand
         SingleSite::new(&(application.tenant("acme", "") + &history)),
     ];
     let mut gateways = vec![sites[0].serve().await, sites[1].serve().await];
-    application.mock.refuse("/acme/orders 7", 400);
-    application.mock.refuse("/acme/orders 1001", 503);
+    application.mock.reject("/acme/orders 7", 400);
+    application.mock.reject("/acme/orders 1001", 503);
     sites[0]
         .run("history replay --all --rate 0 --detach", 0)
         .await;
@@ -142,7 +142,7 @@ async fn two_workers_run_a_job_once_and_a_stopped_key_stays_stopped_after_a_hand
     let owner = usize::from(sites[1].log().contains("running a replay job"));
     assert!(!sites[1 - owner].log().contains("running a replay job"));
     assert!(gateways.remove(owner).terminate().await.unwrap().success());
-    application.mock.heal();
+    application.mock.recover();
     assert_contains(
         &sites[0].run("replays show 1 --follow", 1).await,
         "delivered 1960\nfailed    1\nblocked   39, ",

@@ -59,7 +59,7 @@ async fn credentials_that_an_application_repeats_reach_neither_log_nor_parking()
         let _worker = Worker::start(site.path(), &[("HOOKGATE_LOG", "trace")])
             .await
             .unwrap();
-        site.emptied().await;
+        site.until_drained().await;
         let request = &application.requests()[0];
         assert_eq!(
             (&*request.header("authorization"), &*request.header("x-key")),
@@ -96,7 +96,7 @@ async fn concurrent_attempts_share_one_token_and_one_renewal_after_a_401() {
         .accept(&["a0", "b0", "c0", "d0", "e0", "f0"])
         .await;
     let _worker = site.worker("").await;
-    site.emptied().await;
+    site.until_drained().await;
     let [request] = tokens.requests().try_into().unwrap();
     assert_eq!(
         request.body,
@@ -110,14 +110,17 @@ async fn concurrent_attempts_share_one_token_and_one_renewal_after_a_401() {
 
     valid.store(2, Relaxed);
     site.consumed.accept(&["a1", "b1", "c1", "d1"]).await;
-    site.emptied().await;
+    site.until_drained().await;
     assert_eq!(tokens.requests().len(), 2);
     assert!(!site.log().contains("an attempt failed"), "{}", site.log());
 }
 
 #[tokio::test]
 async fn a_faulty_token_endpoint_is_named_without_quoting_it() {
-    let (trial, application) = (Trial::new(), MockServer::with_status(401).await.unwrap());
+    let (trial, application) = (
+        DestinationTest::new(),
+        MockServer::with_status(401).await.unwrap(),
+    );
     trial.site.write("password", PASSWORD);
     let url = format!("http://{}/", application.address);
     for (response, expected) in [

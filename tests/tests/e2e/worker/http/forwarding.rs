@@ -104,7 +104,7 @@ async fn no_sender_overrides_a_header_or_leaves_the_destinations_path() {
     put(&site, "/a").await;
     put(&site, "/%2e%2e%2Fadmin").await;
     let _worker = site.worker("").await;
-    site.emptied().await;
+    site.until_drained().await;
     let [request] = application.requests().try_into().unwrap();
     let headers = format!("{:?}", request.head.headers);
     assert!(
@@ -115,7 +115,7 @@ async fn no_sender_overrides_a_header_or_leaves_the_destinations_path() {
         (&*request.line(), &*request.header("x-env")),
         ("PUT /hooks/a", "prod")
     );
-    let parked = said(site.path(), "parked list", 0).await;
+    let parked = run_cli(site.path(), "parked list", 0).await;
     assert_contains(&parked, "path contains `..`");
 }
 
@@ -169,7 +169,7 @@ async fn the_inbox_has_the_providers_method_path_query_and_headers() {
     site.edit(&settings, "database = 'main'");
     put(&site, "/a?to=1").await;
     let _worker = site.worker("").await;
-    site.emptied().await;
+    site.until_drained().await;
     let config = site.read("worker.toml");
     let url = config
         .rsplit("url = '")

@@ -76,7 +76,10 @@ const TRUST: &str = "certificate_authorities = 'trusted.pem'\n";
 
 #[tokio::test]
 async fn a_trusted_certificate_must_still_be_current_and_name_the_host() {
-    let (trial, application) = (Trial::new(), MockServer::with_status(200).await.unwrap());
+    let (trial, application) = (
+        DestinationTest::new(),
+        MockServer::with_status(200).await.unwrap(),
+    );
     let own = |name, year| Identity::new(name, year, None);
     let (authority, other) = (own("authority", 2999), own("127.0.0.1", 2999));
     let issued = |year| Identity::new("127.0.0.1", year, Some(&authority));
@@ -124,7 +127,10 @@ async fn a_trusted_certificate_must_still_be_current_and_name_the_host() {
 
 #[tokio::test]
 async fn a_client_certificate_is_presented_and_its_key_is_checked() {
-    let (trial, application) = (Trial::new(), MockServer::with_status(200).await.unwrap());
+    let (trial, application) = (
+        DestinationTest::new(),
+        MockServer::with_status(200).await.unwrap(),
+    );
     let server = Identity::new("127.0.0.1", 2999, None);
     let client = Identity::new("worker", 2999, Some(&server));
     let url = format!(
@@ -163,7 +169,10 @@ async fn a_client_certificate_is_presented_and_its_key_is_checked() {
 
 #[tokio::test]
 async fn only_the_proxy_gets_the_proxys_credentials() {
-    let (trial, application) = (Trial::new(), MockServer::with_status(200).await.unwrap());
+    let (trial, application) = (
+        DestinationTest::new(),
+        MockServer::with_status(200).await.unwrap(),
+    );
     let server = Identity::new("app.test", 2999, None);
     trial.site.write("trusted.pem", &server.certificate.pem());
     for (url, upstream, line) in [
@@ -195,8 +204,8 @@ async fn only_the_proxy_gets_the_proxys_credentials() {
 
     let echo =
         |request: &RecordedRequest| Some((407, format!("hidden {:?}", request.head.headers)));
-    let refusing = MockServer::start(echo).await.unwrap().address;
-    let settings = format!("proxy = 'http://u:hidden@{refusing}'");
+    let rejecting = MockServer::start(echo).await.unwrap().address;
+    let settings = format!("proxy = 'http://u:hidden@{rejecting}'");
     for url in ["https://app.test/", "http://app.test/"] {
         let printed = trial.expect(url, &settings, 1, "would retry").await;
         assert!(
@@ -210,7 +219,10 @@ async fn only_the_proxy_gets_the_proxys_credentials() {
 
 #[tokio::test]
 async fn the_environments_proxy_needs_the_setting_and_the_target_is_still_filtered() {
-    let (trial, application) = (Trial::new(), MockServer::with_status(200).await.unwrap());
+    let (trial, application) = (
+        DestinationTest::new(),
+        MockServer::with_status(200).await.unwrap(),
+    );
     let proxy = MockServer::proxy(application.address).await.unwrap();
     let via = format!("http://{}", proxy.address);
     let (test, variables) = ("destinations test app", [("HTTP_PROXY", &*via)]);
@@ -249,7 +261,7 @@ async fn gateway_and_worker_reach_aws_through_a_proxy() {
         .await
         .unwrap();
     // Nothing listens at the endpoint, so only the proxy can reach the emulator.
-    let (endpoint, directory) = (format!("http://127.0.0.1:{}", port()), world::directory());
+    let (endpoint, directory) = (format!("http://127.0.0.1:{}", port()), setup::directory());
     let (queue, via) = (
         format!("{endpoint}/000000000000/events.fifo"),
         format!("proxy = 'http://{}'", proxy.address),
@@ -257,9 +269,9 @@ async fn gateway_and_worker_reach_aws_through_a_proxy() {
     let backends = format!(
         "[aws]\nregion = 'eu-central-1'\nendpoint = '{endpoint}'\n{via}\n[queue]\nkind = 'sqs'\nsqs.url = '{queue}'\n"
     );
-    world::configure(
+    setup::configure(
         directory.path(),
-        &(world::head() + &backends + &world::orders("acme", "orders", "SECRET")),
+        &(setup::head() + &backends + &setup::orders("acme", "orders", "SECRET")),
     )
     .unwrap();
     for command in ["dev create-tables", "check"] {

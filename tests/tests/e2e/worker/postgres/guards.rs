@@ -9,7 +9,7 @@ const APPLIED: &str = "SELECT string_agg(context->>'sequence', ' ' ORDER BY posi
 impl Shop {
     /// Creates a shop whose events use their amount as their sequence number, with the sequence guard enabled.
     async fn numbered() -> Self {
-        let consumed = Consumed::start("").await;
+        let consumed = QueueSite::start("").await;
         let file = consumed.directory.path().join("hookgate.toml");
         files::edit(
             &file,
@@ -17,7 +17,7 @@ impl Shop {
             "options.sequence = 'json:/amount'\noptions.id",
         );
         let shop = Self::at(Postgres::shared(), consumed.restart().await).await;
-        let guard = world::blocks(PAGE, "toml")[1];
+        let guard = setup::blocks(PAGE, "toml")[1];
         shop.edit("\"credit\"", &format!("'credit'\ninbox = true\n{guard}"));
         shop
     }
@@ -38,7 +38,7 @@ impl Shop {
 }
 
 #[tokio::test]
-async fn events_that_come_in_any_order_have_their_effects_in_the_providers() {
+async fn unordered_events_are_applied_in_the_providers_order() {
     let shop = Shop::numbered().await;
     shop.edit("# database", "database");
     shop.edit("listen = ", "listen = '127.0.0.1:0' # ");
@@ -51,11 +51,11 @@ async fn events_that_come_in_any_order_have_their_effects_in_the_providers() {
     for (customer, n) in all {
         shop.number(customer, &[n]).await;
     }
-    shop.answers(TOTALS, "96|1200").await;
+    shop.until_query(TOTALS, "96|1200").await;
     let misplaced = "SELECT count(*) FILTER (WHERE (context->>'sequence')::int <> place) FROM (
         SELECT context, row_number() OVER (PARTITION BY key ORDER BY position) place FROM hookgate.webhook_events) events";
     assert_eq!(shop.sql.ask(misplaced).await, "0");
-    shop.answers("SELECT count(*) FROM hookgate.parked_keys", "0")
+    shop.until_query("SELECT count(*) FROM hookgate.parked_keys", "0")
         .await;
 }
 
@@ -68,8 +68,8 @@ async fn a_predecessor_releases_its_key_also_over_a_kill_right_after_it_was_park
     shop.number("a", &[1, 3, 2, 4]).await;
     shop.killed_at("after-park", 1).await;
     let _worker = shop.worker("").await;
-    shop.answers(APPLIED, "1 2 3 4").await;
-    let audit = said(shop.path(), "parked audit", 0).await;
+    shop.until_query(APPLIED, "1 2 3 4").await;
+    let audit = run_cli(shop.path(), "parked audit", 0).await;
     assert_contains(&audit, "the earlier event a2 has arrived");
 }
 
@@ -78,23 +78,23 @@ async fn a_gap_and_a_sequence_that_was_had_stay_parked_until_the_operator_decide
     let shop = Shop::numbered().await;
     let _worker = shop.worker("").await;
     shop.number("a", &[1, 42, 43]).await;
-    shop.emptied().await;
-    let shown = said(shop.path(), "parked show", 0).await;
+    shop.until_drained().await;
+    let shown = run_cli(shop.path(), "parked show", 0).await;
     let gap = "the event is out of order: its sequence is 42, and the key goes on with 2";
     assert_contains(&shown, gap);
     assert_contains(&shown, "set the key to 41");
     assert_eq!(shop.sql.ask(APPLIED).await, "1");
     shop.sql.ask(documented("INSERT INTO")).await;
-    said(shop.path(), "replay --all", 0).await;
+    run_cli(shop.path(), "replay --all", 0).await;
     assert_eq!(shop.sql.ask(APPLIED).await, "1 42 43");
 
     pay(&shop.consumed, "another", "a", 43).await;
     shop.number("a", &[44]).await;
-    shop.emptied().await;
+    shop.until_drained().await;
     shop.logs("another event has had that place").await;
     assert_eq!(shop.sql.ask(APPLIED).await, "1 42 43");
-    said(shop.path(), "parked skip --key acme.orders.a", 0).await;
-    shop.answers(APPLIED, "1 42 43 44").await;
+    run_cli(shop.path(), "parked skip --key acme.orders.a", 0).await;
+    shop.until_query(APPLIED, "1 42 43 44").await;
 }
 
 #[tokio::test]
@@ -102,7 +102,7 @@ async fn a_version_waits_for_its_predecessor_of_another_key_or_is_parked() {
     let shop = Shop::calling("advance", "CREATE TABLE orders").await;
     let change = async |id: &str, state: &str, version: u32| {
         let fields = format!(r#"","order":"o1","state":"{state}","version":"{version}"#);
-        assert_eq!(shop.consumed.deliver_noted(id, id, &fields).await, 202);
+        assert_eq!(shop.consumed.deliver_with_note(id, id, &fields).await, 202);
     };
     let state = "SELECT state, version FROM orders";
     shop.edit("attempts = 3", "attempts = 100000");
@@ -111,14 +111,14 @@ async fn a_version_waits_for_its_predecessor_of_another_key_or_is_parked() {
     shop.logs("version 2 does not follow version 0").await;
     assert_eq!(shop.sql.ask(state).await, "");
     change("b", "paid", 1).await;
-    shop.answers(state, "shipped|2").await;
+    shop.until_query(state, "shipped|2").await;
     worker.terminate().await.unwrap();
 
     shop.edit("attempts = 100000", "attempts = 3");
     let _worker = shop.worker("").await;
     change("c", "returned", 4).await;
-    shop.emptied().await;
-    let shown = said(shop.path(), "parked show", 0).await;
+    shop.until_drained().await;
+    let shown = run_cli(shop.path(), "parked show", 0).await;
     assert_contains(&shown, "version 4 does not follow version 2");
     assert_eq!(shop.sql.ask(state).await, "shipped|2");
 }
@@ -136,9 +136,9 @@ async fn ten_writers_of_one_row_lose_no_update_and_endless_conflicts_park_their_
     let worker = shop.worker("").await;
     let waiting = "SELECT pg_stat_clear_snapshot();
         SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'";
-    shop.answers(waiting, "\n10").await;
+    shop.until_query(waiting, "\n10").await;
     shop.sql.ask("COMMIT").await;
-    shop.emptied().await;
+    shop.until_drained().await;
     assert_eq!(shop.sql.ask("SELECT sold FROM stock").await, "50");
     let metrics = worker.page("/metrics").await;
     assert_contains(&metrics, "result=\"conflict\"");
@@ -148,8 +148,8 @@ async fn ten_writers_of_one_row_lose_no_update_and_endless_conflicts_park_their_
         CREATE TRIGGER never BEFORE UPDATE ON stock FOR EACH ROW EXECUTE FUNCTION never()";
     shop.sql.ask(never).await;
     shop.pay(&["a0"]).await;
-    shop.emptied().await;
-    let shown = said(shop.path(), "parked show", 0).await;
+    shop.until_drained().await;
+    let shown = run_cli(shop.path(), "parked show", 0).await;
     assert_contains(&shown, "the row has changed since it was read");
     assert_eq!(shop.sql.ask("SELECT last_value FROM tries").await, "35");
 }

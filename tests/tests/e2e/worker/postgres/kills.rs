@@ -40,7 +40,7 @@ fn message(n: usize, copy: usize) -> Message {
 }
 
 /// Writes `copies[n]` copies of each payment directly into the queue. A gateway would have deduplicated them.
-async fn filled(copies: &[usize]) -> Consumed {
+async fn filled(copies: &[usize]) -> QueueSite {
     let fill = async |data: &Path| {
         let clock: SharedClock = Arc::new(SystemClock);
         let lease = &Deadline::start(&clock, Duration::from_hours(1));
@@ -57,11 +57,11 @@ async fn filled(copies: &[usize]) -> Consumed {
         }))
         .await;
     };
-    Consumed::filled("[queue.embedded]\nmax_receives = 1000\n", fill).await
+    QueueSite::filled("[queue.embedded]\nmax_receives = 1000\n", fill).await
 }
 
 #[tokio::test]
-async fn each_payment_is_credited_once_and_in_order_however_often_it_comes() {
+async fn each_payment_is_credited_once_and_in_order_however_often_it_arrives() {
     let server = Postgres::start("", &[]).unwrap();
     let (shop, payments) = deliver_with_kills(&server, "function = 'credit'\ninbox = true").await;
     let balances = (0..KEYS).map(|key| (key..payments).step_by(KEYS).sum::<usize>().to_string());
@@ -117,11 +117,11 @@ async fn deliver_with_kills(server: &Postgres, options: &str) -> (Shop, usize) {
     while left().await > 0 {
         let goal = left().await.saturating_sub(random.usize(1..messages / 10));
         until("the queue shrinks", || async { left().await <= goal }).await;
-        let doomed = random.usize(..2);
-        workers[doomed]
+        let victim = random.usize(..2);
+        workers[victim]
             .signal(rustix::process::Signal::KILL)
             .unwrap();
-        (workers[doomed], kills) = (start(doomed).await, kills + 1);
+        (workers[victim], kills) = (start(victim).await, kills + 1);
     }
 
     let counts = shop.sql.ask(
@@ -134,7 +134,7 @@ async fn deliver_with_kills(server: &Postgres, options: &str) -> (Shop, usize) {
         .map(|n| n.parse().unwrap())
         .collect();
     let (effects, missing, doubled) = (counts[0], payments - counts[1], counts[0] - counts[1]);
-    world::tell(&format!(
+    setup::report(&format!(
         "effects {effects} {missing} {doubled} {}",
         counts[2]
     ));

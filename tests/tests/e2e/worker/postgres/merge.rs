@@ -15,7 +15,7 @@ impl Shop {
     async fn merging(block: usize) -> Self {
         let shop = Self::new().await;
         let (_, section) = PAGE.split_once("\n## Warehouses\n").expect("the section");
-        let block = world::blocks(section, "toml")[block].replace("breaker_rest", "# ");
+        let block = setup::blocks(section, "toml")[block].replace("breaker_rest", "# ");
         let wallets = "[destinations.wallets]\ndatabase = \"shop\"\nfunction = \"credit\"";
         shop.edit(wallets, &block);
         shop.edit("[\"wallets\"]", "['history']");
@@ -30,7 +30,7 @@ impl Shop {
         }
         self.killed_at("after-effect", 15).await;
         let _worker = self.worker("").await;
-        self.emptied().await;
+        self.until_drained().await;
         self.expect_nothing_parked().await;
     }
 
@@ -44,7 +44,7 @@ impl Shop {
 async fn each_event_is_one_row_of_postgresql_over_a_kill() {
     let shop = Shop::merging(0).await;
     assert_eq!(
-        said(shop.path(), "check", 0).await.lines().next(),
+        run_cli(shop.path(), "check", 0).await.lines().next(),
         Some("ok")
     );
     shop.merge_over_a_kill().await;
@@ -66,8 +66,8 @@ async fn each_event_is_one_row_of_duckdb_over_a_kill() {
 async fn events_wait_while_duckdb_is_missing_or_its_file_is_open() {
     let shop = Shop::merging(1).await;
     shop.edit("\"duckdb\"", "'./duckdb'");
-    let told = said(shop.path(), "check", 78).await;
-    assert_contains(&told, "hint: install DuckDB's command line program");
+    let reported = run_cli(shop.path(), "check", 78).await;
+    assert_contains(&reported, "hint: install DuckDB's command line program");
     let (program, file) = (
         duckdb::program().unwrap(),
         shop.path().join("events.duckdb"),
@@ -96,19 +96,19 @@ async fn events_wait_while_duckdb_is_missing_or_its_file_is_open() {
     std::os::unix::fs::symlink(program, shop.path().join("duckdb")).unwrap();
     outlasts("hint: close the program that has the file open").await;
     reader.wait().await.unwrap();
-    shop.emptied().await;
+    shop.until_drained().await;
     assert_eq!(duckdb::ask(&file, COUNTS).unwrap(), "1|1|0");
 }
 
 #[tokio::test]
 async fn events_wait_for_their_bucket_and_their_staged_files_merge_into_one_row_each() {
     let shop = Shop::merging(2).await;
-    let (endpoint, bucket) = (stand_in().endpoint(), format!("s3://lake-{}", shop.account));
+    let (endpoint, bucket) = (emulator().endpoint(), format!("s3://lake-{}", shop.account));
     shop.edit("s3://lake", &bucket);
     shop.edit("linger = \"5s\"", &format!("endpoint = '{endpoint}'"));
     let golden = include_str!("../../../../../consumer/src/destination/merge/golden/snowflake.sql");
     assert_eq!(
-        said(shop.path(), "statements history", 0).await,
+        run_cli(shop.path(), "statements history", 0).await,
         golden.replace("s3://lake", &bucket)
     );
     let aws = async |arguments: &str| {
@@ -116,8 +116,8 @@ async fn events_wait_for_their_bucket_and_their_staged_files_merge_into_one_row_
         aws.current_dir(shop.path())
             .envs(environment(&shop.account, ""));
         aws.args(["--endpoint-url", &endpoint, "--region", "eu-west-1", "s3"]);
-        let ran = aws.args(arguments.split(' ')).output().await.unwrap();
-        assert!(ran.status.success(), "{ran:?}");
+        let output = aws.args(arguments.split(' ')).output().await.unwrap();
+        assert!(output.status.success(), "{output:?}");
     };
     shop.pay(&["a0"]).await;
     let worker = shop.worker("").await;
@@ -133,7 +133,7 @@ async fn events_wait_for_their_bucket_and_their_staged_files_merge_into_one_row_
     // DuckDB takes the place of the warehouse and runs its own merge statements on the staged files.
     let local = Shop::merging(1).await;
     let files = format!("{}/staged/hookgate/*/*.ndjson", shop.path().display());
-    let statements = said(local.path(), "statements history", 0)
+    let statements = run_cli(local.path(), "statements history", 0)
         .await
         .replace("/dev/stdin", &files);
     let twice = format!("{statements}{statements}{COUNTS}");

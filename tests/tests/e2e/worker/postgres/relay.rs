@@ -25,18 +25,18 @@ impl std::ops::Deref for Relayed {
 
 impl Relayed {
     async fn at(server: &Postgres) -> Self {
-        let shop = Shop::at(server, Consumed::start("").await).await;
+        let shop = Shop::at(server, QueueSite::start("").await).await;
         let mut ledger = Consumer::new(
-            ([127, 0, 0, 1], stand_in().port()).into(),
+            ([127, 0, 0, 1], emulator().port()).into(),
             &shop.account,
             "secret",
         );
-        ledger.url = format!("{}/{}/ledger.fifo", stand_in().endpoint(), shop.account);
+        ledger.url = format!("{}/{}/ledger.fifo", emulator().endpoint(), shop.account);
         let relayed = Self { shop, ledger };
         let retry = "[retry]\nattempts = 3\nfirst = '10ms'\n";
         std::fs::write(
             relayed.file(),
-            world::blocks(PAGE, "toml")[2].to_owned() + retry,
+            setup::blocks(PAGE, "toml")[2].to_owned() + retry,
         )
         .expect("a file");
         let limits = "timeout = '2s'\nbreaker_failures = 2\nbreaker_rest = '50ms'";
@@ -119,19 +119,19 @@ async fn a_committed_event_is_published_under_its_effect_and_one_that_rolled_bac
     shop.killed_at("after-effect", 0).await;
     shop.pay(&["b0"]).await;
     let _worker = shop.worker("").await;
-    shop.emptied().await;
+    shop.until_drained().await;
     let relay = shop.relay(&[]).await;
-    shop.answers(LEFT, "0").await;
+    shop.until_query(LEFT, "0").await;
     assert_eq!(shop.destination.calls(), 1);
     let (headers, body) = shop.destination.latest().unwrap();
     let effect = shop
         .sql
         .ask("SELECT effect FROM hookgate.processed_events WHERE destination = 'wallets'")
         .await;
-    let told = ["idempotency-key", "ce-type", "ce-subject", "content-type"]
+    let reported = ["idempotency-key", "ce-type", "ce-subject", "content-type"]
         .map(|name| headers[name].to_str().unwrap());
     assert_eq!(
-        told,
+        reported,
         [
             &effect,
             "payment.credited",
@@ -141,7 +141,7 @@ async fn a_committed_event_is_published_under_its_effect_and_one_that_rolled_bac
     );
     assert!(body.starts_with(br#"{"id":"a0""#));
     assert_eq!(
-        said(shop.path(), "health --config relay.toml", 0).await,
+        run_cli(shop.path(), "health --config relay.toml", 0).await,
         "ok\n"
     );
     relay.stop().await;
@@ -163,13 +163,13 @@ async fn relays_that_are_killed_publish_every_row_in_order() {
         "max_concurrent = 3\nallow_private",
     );
     let kills = async |url: &str| {
-        for place in ["after-effect", "before-effect", "after-effect"] {
-            let failpoint = format!("{place}=20*off->return");
-            let doomed = shop
+        for point in ["after-effect", "before-effect", "after-effect"] {
+            let failpoint = format!("{point}=20*off->return");
+            let victim = shop
                 .relay(&[("DATABASE_URL", url), ("FAILPOINTS", &failpoint)])
                 .await;
-            let doomed = std::cell::RefCell::new(doomed);
-            until(place, || async { doomed.borrow_mut().has_ended() }).await;
+            let victim = std::cell::RefCell::new(victim);
+            until(point, || async { victim.borrow_mut().has_exited() }).await;
         }
     };
     let urls = [shop.sql.url.clone(), pooler.url(&shop.sql.name)];
@@ -178,7 +178,7 @@ async fn relays_that_are_killed_publish_every_row_in_order() {
         shop.relay(&[("DATABASE_URL", &urls[0])]).await,
         shop.relay(&[("DATABASE_URL", &urls[1])]).await,
     ];
-    shop.answers(LEFT, "0").await;
+    shop.until_query(LEFT, "0").await;
     for key in &keys {
         assert_eq!(shop.mailed(key), numbered(key, 50));
     }
@@ -189,17 +189,17 @@ async fn relays_that_are_killed_publish_every_row_in_order() {
 }
 
 #[tokio::test]
-async fn a_row_that_fails_holds_back_its_key_alone_until_it_is_sent_again() {
+async fn a_row_that_fails_blocks_its_key_alone_until_it_is_sent_again() {
     let shop = Relayed::at(Postgres::shared()).await;
     for key in ["a", "b", "c"] {
         shop.write("mail", &numbered(key, 3)).await;
     }
     shop.write("misspelt", &numbered("d", 1)).await;
-    shop.destination.refuse("/hookgate/outbox a1", 422);
-    shop.destination.refuse("/hookgate/outbox b0", 500);
+    shop.destination.reject("/hookgate/outbox a1", 422);
+    shop.destination.reject("/hookgate/outbox b0", 500);
     let relay = shop.relay(&[]).await;
     let parked = documented("SELECT position").replace(';', " ORDER BY 1");
-    shop.answers(
+    shop.until_query(
         &parked,
         "2|mail|a|1|422 Unprocessable Entity\n4|mail|b|3|500 Internal Server Error",
     )
@@ -212,17 +212,17 @@ async fn a_row_that_fails_holds_back_its_key_alone_until_it_is_sent_again() {
         .await;
     shop.logs("a destination that this relay does not have")
         .await;
-    shop.answers(LEFT, "6").await;
+    shop.until_query(LEFT, "6").await;
     assert_eq!([shop.mailed("a").len(), shop.mailed("b").len()], [1, 0]);
 
-    shop.destination.heal();
-    shop.destination.refuse("/hookgate/outbox b2", 410);
+    shop.destination.recover();
+    shop.destination.reject("/hookgate/outbox b2", 410);
     shop.sql.ask(documented("UPDATE hookgate.outbox")).await;
     relay
         .until_page("/metrics", "destination_paused{destination=\"mail\"} 1\n")
         .await;
-    shop.destination.heal();
-    said(
+    shop.destination.recover();
+    run_cli(
         shop.path(),
         "destinations resume mail --config relay.toml",
         0,
@@ -241,10 +241,10 @@ async fn an_http_outage_uses_no_attempts_and_parks_a_row_only_at_max_age() {
     let shop = Relayed::at(Postgres::shared()).await;
     files::edit(&shop.file(), "attempts = 3", "max_age = '2s'");
     shop.write("mail", &numbered("a", 2)).await;
-    shop.destination.refuse("/hookgate/outbox a0", 404);
+    shop.destination.reject("/hookgate/outbox a0", 404);
     let relay = shop.relay(&[]).await;
     let parked = "SELECT attempts, error FROM hookgate.outbox WHERE due_at IS NULL";
-    shop.answers(
+    shop.until_query(
         parked,
         "0|still failing after 2s (`retry.max_age`): 404 Not Found",
     )
@@ -266,7 +266,7 @@ async fn rows_wait_for_their_queue_and_become_messages_that_a_consumer_reads() {
              ('ledger', 'änn b', 'e2', 'booked', '{}')",
         )
         .await;
-    let mut doomed = shop.relay(&[("FAILPOINTS", "after-effect=return")]).await;
+    let mut victim = shop.relay(&[("FAILPOINTS", "after-effect=return")]).await;
     until("more attempts than a row has", || async {
         shop.log().matches("an attempt failed").count() > 5
     })
@@ -277,13 +277,13 @@ async fn rows_wait_for_their_queue_and_become_messages_that_a_consumer_reads() {
         .send()
         .await
         .unwrap();
-    until("it is killed", || std::future::ready(doomed.has_ended())).await;
+    until("it is killed", || std::future::ready(victim.has_exited())).await;
     assert_eq!(shop.check().await, "ok\n");
     let large = "INSERT INTO hookgate.outbox (destination, key, type, body)
         VALUES ('ledger', 'large', 'booked', repeat('b', 1048576)::bytea)";
     shop.sql.ask(large).await;
     let _relay = shop.relay(&[]).await;
-    shop.answers(LEFT, "1").await;
+    shop.until_query(LEFT, "1").await;
     let error = shop
         .sql
         .ask("SELECT error FROM hookgate.outbox WHERE due_at IS NULL")
@@ -321,7 +321,7 @@ async fn rows_wait_for_their_queue_and_become_messages_that_a_consumer_reads() {
 }
 
 #[tokio::test]
-async fn a_relay_waits_for_its_schema_and_each_command_refuses_the_others_file() {
+async fn a_relay_waits_for_its_schema_and_each_command_rejects_the_others_file() {
     let shop = Relayed::at(Postgres::shared()).await;
     shop.write("mail", &numbered("a", 1)).await;
     shop.sql
@@ -341,7 +341,7 @@ async fn a_relay_waits_for_its_schema_and_each_command_refuses_the_others_file()
     shop.sql
         .ask("INSERT INTO hookgate.schema_versions VALUES (2, 1)")
         .await;
-    shop.answers(LEFT, "0").await;
+    shop.until_query(LEFT, "0").await;
     assert_eq!(relay.page("/readyz").await, "ready\n");
     for (arguments, hint) in [
         (
@@ -357,7 +357,7 @@ async fn a_relay_waits_for_its_schema_and_each_command_refuses_the_others_file()
             "hint: query the table `outbox`",
         ),
     ] {
-        let told = said(shop.path(), arguments, 78).await;
-        assert_contains(&told, hint);
+        let reported = run_cli(shop.path(), arguments, 78).await;
+        assert_contains(&reported, hint);
     }
 }

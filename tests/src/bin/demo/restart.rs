@@ -1,0 +1,165 @@
+//! Kills and restarts Hookgate while providers deliver and retry, and then compares the queue with the events that got
+//! a 2xx. No destination is configured yet, so every event stays in the queue.
+
+use std::collections::{BTreeMap, HashMap};
+use std::net::SocketAddr;
+use std::path::Path;
+
+use hookgate_tests::gateway::{Gateway, provider_id};
+use hookgate_tests::provider::Connection;
+use hookgate_tests::sign::now;
+use serde_json::Value;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+
+use crate::report::{Report, print_line};
+use crate::site::{self, TOTAL, TOTAL_AS_TEXT, order};
+use crate::{Failure, until};
+
+/// The customers. Each has its own simulated provider and its own ordering key.
+const CUSTOMERS: [&str; 8] = ["ann", "ben", "cat", "dan", "eve", "fay", "gus", "hal"];
+const ORDERS_OF_EACH: usize = 40;
+
+/// The id of the order whose total is malformed; `POISONED` is its customer. Its signature is valid, so the gateway
+/// accepts it.
+pub const POISON: &str = "ann-13";
+pub const POISONED: &str = "ann";
+
+/// The combined progress of all providers.
+#[derive(Default)]
+struct Progress {
+    accepted_events: usize,
+    retries: usize,
+}
+
+/// Runs this part of the demo and returns the restarted gateway.
+pub async fn show(
+    report: &mut Report,
+    gateway: Gateway,
+    directory: &Path,
+) -> Result<Gateway, Failure> {
+    let ingress = watch::Sender::new(gateway.ingress);
+    let (progress, mut seen) = watch::channel(Progress::default());
+    let mut providers = JoinSet::new();
+    for customer in CUSTOMERS {
+        providers.spawn(provide(customer, ingress.subscribe(), progress.clone()));
+    }
+    drop(progress);
+    let total = CUSTOMERS.len() * ORDERS_OF_EACH;
+    let before = seen
+        .wait_for(|seen| seen.accepted_events >= total / 3)
+        .await;
+    let before = before
+        .map_err(|_| "the gateway stopped accepting orders before it was killed")?
+        .accepted_events;
+    gateway.kill().await?;
+    let gateway = site::start(directory).await?;
+    ingress.send_replace(gateway.ingress);
+    let sent: Result<Vec<_>, _> = providers.join_all().await.into_iter().collect();
+    let sent = sent?;
+    report.deliveries += total;
+    report.accepted_events += total;
+    print_line(&format!(
+        "\nKilling and restarting Hookgate while {} customers send {total} orders\n  \
+         {before} orders were accepted before the SIGKILL and {} after it; the senders retried {} times",
+        CUSTOMERS.len(),
+        total - before,
+        seen.borrow().retries
+    ));
+    show_queue(report, &gateway, &sent).await?;
+    Ok(gateway)
+}
+
+/// Delivers a customer's orders, retrying each until a complete 2xx response arrives. Returns their ids.
+async fn provide(
+    customer: &str,
+    ingress: watch::Receiver<SocketAddr>,
+    progress: watch::Sender<Progress>,
+) -> Result<Vec<String>, Failure> {
+    let ids: Vec<_> = (1..=ORDERS_OF_EACH)
+        .map(|n| format!("{customer}-{n}"))
+        .collect();
+    for id in &ids {
+        let total = if id == POISON { TOTAL_AS_TEXT } else { TOTAL };
+        let delivery = order(id, customer, total, now());
+        let (ingress, progress) = (ingress.clone(), progress.clone());
+        until(&format!("a 2xx response to {id}"), async move || {
+            let address = *ingress.borrow();
+            let response = Connection::to(address).deliver(&delivery).await;
+            let is_success = response.is_ok_and(|response| response.is_success());
+            progress.send_modify(|so_far| match is_success {
+                true => so_far.accepted_events += 1,
+                false => so_far.retries += 1,
+            });
+            Ok(is_success)
+        })
+        .await?;
+    }
+    Ok(ids)
+}
+
+async fn show_queue(
+    report: &mut Report,
+    gateway: &Gateway,
+    restart: &[Vec<String>],
+) -> Result<(), Failure> {
+    let events = gateway.events().await?;
+    let attribute = |event: &Value, name: &str| {
+        event["attributes"][name]
+            .as_str()
+            .unwrap_or_default()
+            .to_owned()
+    };
+    let mut by_source: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    let mut times: HashMap<(String, String), usize> = HashMap::new();
+    for event in &events {
+        let (source, id) = (
+            attribute(event, "ce-source"),
+            provider_id(&event["attributes"]),
+        );
+        *times.entry((source.clone(), id.clone())).or_default() += 1;
+        by_source.entry(source).or_default().push(id);
+    }
+    print_line(&format!(
+        "  {:<28} {:>8}  first and last event",
+        "source", "queued"
+    ));
+    let published = by_source
+        .range("/published".to_owned()..)
+        .map(|(_, ids)| ids.len())
+        .sum::<usize>();
+    for (source, ids) in by_source
+        .iter()
+        .filter(|(source, _)| !source.starts_with("/published"))
+    {
+        let (first, last) = (&ids[0], &ids[ids.len() - 1]);
+        print_line(&format!(
+            "  {source:<28} {:>8}  {first:.24} .. {last:.24}",
+            ids.len()
+        ));
+    }
+    print_line(&format!(
+        "  {:<28} {published:>8}",
+        "/published/* (the examples)"
+    ));
+    report.check(
+        "no event is in the queue more than once",
+        times.values().all(|times| *times == 1),
+    );
+    report.check(
+        &format!(
+            "the queue holds as many events as the gateway accepted ({})",
+            report.accepted_events
+        ),
+        events.len() == report.accepted_events,
+    );
+    let orders = by_source.get("/acme/orders").cloned().unwrap_or_default();
+    let in_order = restart
+        .iter()
+        .all(|sent| orders.iter().filter(|id| sent.contains(id)).eq(sent));
+    report.check(
+        "each customer's events are queued in the order in which they were accepted",
+        in_order,
+    );
+    Ok(())
+}

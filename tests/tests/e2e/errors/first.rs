@@ -1,0 +1,275 @@
+//! Tests the first commands in an empty directory. The files that `init` writes must work, and anything that prevents
+//! `init` from writing them must be reported.
+
+use std::fs;
+use std::os::unix::fs::{PermissionsExt as _, symlink};
+use std::os::unix::process::CommandExt as _;
+use std::path::Path;
+
+use hookgate_tests::assert::assert_contains;
+use hookgate_tests::files;
+use hookgate_tests::gateway::{self, Gateway};
+use hookgate_tests::poll::until;
+use hookgate_tests::provider::Connection;
+use hookgate_tests::worker;
+use insta::assert_snapshot;
+use tokio::process::Command;
+
+use super::{SECRET, output_of, serving, transcript};
+use crate::setup::{self, port};
+
+async fn worker_transcript(directory: &Path, arguments: &[&str]) -> String {
+    let mut command = worker::command(directory);
+    command.args(arguments);
+    let line = format!("$ hookgate-worker {}\n", arguments.join(" "));
+    line + &output_of(command, directory).await
+}
+
+/// Runs a program as a user who is subject to file permissions, and returns its output.
+async fn unprivileged(at: &Path, program: &str, arguments: &[&str]) -> String {
+    // Run the binary through a file descriptor, because another user may not have access to the build directory.
+    let binary = fs::File::open(gateway::built(program)).expect("it is built");
+    let mut command = std::process::Command::new("/proc/self/fd/0");
+    command.args(arguments).current_dir(at).stdin(binary);
+    if rustix::process::geteuid().is_root() {
+        command.uid(65534).gid(65534);
+    }
+    output_of(Command::from(command), at).await
+}
+
+fn read(directory: &Path, name: &str) -> String {
+    fs::read_to_string(directory.join(name)).expect("a file")
+}
+
+#[tokio::test]
+async fn init_writes_valid_files_and_never_overwrites_them() {
+    let directory = setup::directory();
+    let at = directory.path();
+    let mut text = transcript(at, &["serve"]).await + &transcript(at, &["init"]).await;
+    text += &worker_transcript(at, &["init"]).await;
+    let files = files::names(at);
+    let before: Vec<_> = files.iter().map(|name| read(at, name)).collect();
+    text += &transcript(at, &["init"]).await;
+    text += &worker_transcript(at, &["init"]).await;
+    text += &transcript(at, &["init", "--config", "second.toml"]).await;
+    text += &transcript(at, &["init", "--config", "env:CONFIG"]).await;
+    text += &transcript(at, &["check", "--offline"]).await;
+    text += &worker_transcript(at, &["check", "--offline"]).await;
+    let after: Vec<_> = files.iter().map(|name| read(at, name)).collect();
+    assert_eq!(before, after);
+    assert_snapshot!(text);
+}
+
+#[tokio::test]
+async fn secrets_are_fresh_for_their_owner_alone_and_never_printed() {
+    let mut secrets = std::collections::BTreeSet::new();
+    for directory in [setup::directory(), setup::directory()] {
+        let at = directory.path();
+        let text = transcript(at, &["init"]).await + &worker_transcript(at, &["init"]).await;
+        let text = text + &read(at, "hookgate.toml") + &read(at, "worker.toml");
+        for name in [
+            "github.key",
+            "worker.key",
+            "app.key",
+            "admin.key",
+            "encryption.key",
+        ] {
+            let mode = fs::metadata(at.join(name)).unwrap().permissions().mode();
+            assert_eq!(mode & 0o777, 0o600, "{name}");
+            let secret = read(at, name).trim_end().to_owned();
+            assert!(secret.len() >= 40 && !text.contains(&secret), "{name}");
+            assert!(secrets.insert(secret), "{name}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn an_unwritable_directory_is_reported_in_one_line() {
+    let directory = setup::directory();
+    let at = directory.path();
+    fs::set_permissions(at, fs::Permissions::from_mode(0o555)).unwrap();
+    let mut text = String::new();
+    for program in ["hookgate", "hookgate-worker"] {
+        text += &unprivileged(at, program, &["init"]).await;
+    }
+    assert_eq!(files::names(at), [""; 0]);
+    assert_snapshot!(text);
+}
+
+#[tokio::test]
+async fn commands_before_the_workers_first_start_leave_no_file_in_its_way() {
+    let directory = setup::directory();
+    let at = directory.path();
+    worker_transcript(at, &["init"]).await;
+    let before = files::names(at);
+    for (line, words) in [
+        ("parked list", "0 keys"),
+        ("parked audit", "0 records"),
+        ("parked drop --all", "0 keys"),
+        ("replay --all", "no worker is running here"),
+    ] {
+        let text = worker_transcript(at, &line.split(' ').collect::<Vec<_>>()).await;
+        assert_contains(&text, words);
+        assert_eq!(files::names(at), before, "{line}");
+    }
+}
+
+#[tokio::test]
+async fn a_parking_that_may_not_be_written_is_not_blamed_on_the_disk() {
+    let directory = setup::directory();
+    let at = directory.path();
+    fs::create_dir(at.join("parking")).unwrap();
+    fs::write(at.join("parking/parking.redb"), "not empty").unwrap();
+    for (path, mode) in [
+        ("", 0o755),
+        ("parking", 0o755),
+        ("parking/parking.redb", 0o444),
+    ] {
+        fs::set_permissions(at.join(path), fs::Permissions::from_mode(mode)).unwrap();
+    }
+    let text = unprivileged(at, "hookgate-worker", &["parked", "drop", "--all"]).await;
+    let words = "cannot use parking/parking.redb: Permission denied (os error 13)\n\
+        hint: check `parking.path`, and that this user may write there";
+    assert_contains(&text, words);
+}
+
+#[tokio::test]
+async fn an_init_that_fails_half_way_leaves_no_secret_behind() {
+    let directory = setup::directory();
+    let too_long = "a".repeat(300);
+    let text = transcript(directory.path(), &["init", "--config", &too_long]).await;
+    assert!(text.contains("exit code 1\n") && text.contains("error: cannot write aaa"));
+    assert_eq!(files::names(directory.path()), [""; 0]);
+}
+
+#[tokio::test]
+async fn the_workers_file_names_the_queue_of_the_gateway_beside_it() {
+    for (gateway, lines) in [
+        (
+            "[queue.listen]\naddress = '0.0.0.0:7'\naccess_keys.shop = 'env:KEY'",
+            "url = \"http://127.0.0.1:7/000000000000/events.fifo\"\n\
+             dead_letters = \"http://127.0.0.1:7/000000000000/events-dead.fifo\"\n\
+             access_key = \"shop\"\nsecret = \"env:KEY\"\n",
+        ),
+        (
+            "queue = { kind = 'sqs', sqs.url = 'https://sqs.example/1/q.fifo' }\naws.region = 'eu-west-1'",
+            "url = \"https://sqs.example/1/q.fifo\"\nregion = \"eu-west-1\"\n",
+        ),
+        (
+            "",
+            "url = \"http://127.0.0.1:9324/000000000000/events.fifo\"\n",
+        ),
+    ] {
+        let directory = setup::directory();
+        fs::write(directory.path().join("hookgate.toml"), gateway).unwrap();
+        let text = worker_transcript(directory.path(), &["init"]).await;
+        assert_eq!(
+            text.contains("set your queue in [queue]"),
+            gateway.is_empty()
+        );
+        let written = read(directory.path(), "worker.toml");
+        assert_contains(&written, lines);
+    }
+}
+
+#[tokio::test]
+async fn the_only_source_need_not_be_named_and_a_directory_of_plugins_may_come_later() {
+    let directory = setup::directory();
+    let at = directory.path();
+    transcript(at, &["init"]).await;
+    let mut config = read(at, "hookgate.toml");
+    for usual in [":8080", ":8081", ":8082", ":9324"] {
+        config = config.replace(&format!("{usual}\""), &format!(":{}\"", port()));
+    }
+    fs::write(at.join("hookgate.toml"), &config).unwrap();
+    let gateway = Gateway::serve(at, &[]).await;
+    let sent = transcript(at, &["send"]).await;
+    assert_contains(&sent, "\n202 Accepted\n");
+
+    fs::create_dir(at.join("plugins")).unwrap();
+    let preset = r#"{"v":1,"name":"forge","version":"1","of":"github","options":{}}"#;
+    fs::write(at.join("plugins/forge.json"), preset).unwrap();
+    for (name, plugin) in [("own", "forge"), ("shop", "shopify")] {
+        config += "\n[tenants.acme.sources.";
+        config.extend([
+            name,
+            "]\nplugin = '",
+            plugin,
+            "'\nsecrets.secret = ['file:github.key']\n",
+        ]);
+    }
+    fs::write(at.join("hookgate.toml"), &config).unwrap();
+    for source in ["acme/own", "acme/shop"] {
+        until("the gateway has taken the source", || async {
+            transcript(at, &["send", source])
+                .await
+                .contains("202 Accepted")
+        })
+        .await;
+    }
+    assert_eq!(gateway.queued().await.len(), 3);
+    assert_snapshot!(transcript(at, &["send"]).await);
+}
+
+#[tokio::test]
+async fn a_shipped_provider_takes_over_from_a_file_that_is_removed_and_this_is_logged() {
+    let directory =
+        setup::configured(&(setup::head() + &setup::orders("acme", "orders", "SECRET")));
+    let at = directory.path();
+    let gateway = serving(at).await;
+    fs::remove_file(at.join("plugins/hmac.wasm")).unwrap();
+    until("the log tells", || async {
+        read(at, "log")
+            .contains("the built-in plugin `hmac` is now used instead of plugins/hmac.wasm")
+    })
+    .await;
+    let order = setup::order("acme/orders", SECRET, "o-1", "c-1", "");
+    gateway.assert_status(&order, 202).await;
+}
+
+#[tokio::test]
+async fn a_mistake_among_the_limits_hides_no_misspelt_provider() {
+    let directory = setup::directory();
+    let source = setup::github("acme", "SECRET").replace("\"github\"", "\"githb\"");
+    let config = format!("plugins.fuel = 'much'\n{source}");
+    fs::write(directory.path().join("hookgate.toml"), config).unwrap();
+    let text = transcript(directory.path(), &["check"]).await;
+    assert_contains(&text, "error: plugins.fuel");
+    assert_contains(&text, "did you mean `github`?");
+}
+
+#[tokio::test]
+async fn a_default_directory_of_plugins_that_leads_nowhere_is_an_error() {
+    let directory = setup::directory();
+    transcript(directory.path(), &["init"]).await;
+    symlink("not-mounted", directory.path().join("plugins")).unwrap();
+    assert_snapshot!(transcript(directory.path(), &["check", "--offline"]).await);
+}
+
+#[tokio::test]
+async fn shipped_providers_are_listed_shown_and_written_without_any_file() {
+    let directory = setup::directory();
+    let at = directory.path();
+    let listed = transcript(at, &["providers"]).await;
+    let rows = listed
+        .lines()
+        .skip_while(|line| !line.starts_with("PROVIDER"));
+    assert_eq!(
+        rows.count(),
+        1 + hookgate::providers::shipped::all().count()
+    );
+    assert_contains(&listed, "\ngithub ");
+    let shown = transcript(at, &["plugin", "inspect", "whatsapp"]).await;
+    assert_contains(&shown, "\nname              whatsapp\n");
+    let mut text = String::new();
+    for name in ["whatsapp", "whatsapp", "watsapp"] {
+        text += &transcript(at, &["plugin", "export", name, "--out", "plugins"]).await;
+    }
+    let of_file = transcript(at, &["plugin", "inspect", "plugins/whatsapp.json"]).await;
+    assert!(of_file.lines().skip(1).eq(shown.lines().skip(1)));
+    fs::write(at.join("plugins/whatsapp.json"), "changed").unwrap();
+    text += &transcript(at, &["plugin", "export", "--out", "plugins"]).await;
+    assert_eq!(files::names(&at.join("plugins")), ["whatsapp.json"]);
+    assert_eq!(read(at, "plugins/whatsapp.json"), "changed");
+    assert_snapshot!(text);
+}
