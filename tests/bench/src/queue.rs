@@ -4,8 +4,6 @@
 //! the medians. The deep queue is then drained. Each message has a 2 KiB body and its own message group, which is the
 //! most expensive case for the queue.
 
-use std::io::{BufRead as _, BufReader};
-use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 

@@ -2,9 +2,7 @@
 //! with a slow destination.
 
 use std::convert::Infallible;
-use std::io::{BufRead as _, BufReader};
-use std::net::SocketAddr;
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 

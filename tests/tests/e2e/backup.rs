@@ -6,17 +6,15 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
-use hookgate::http::client;
 use hookgate_tests::assert::assert_contains;
 use hookgate_tests::cli;
 use hookgate_tests::files;
 use hookgate_tests::gateway::{self, Gateway, provider_id};
 use hookgate_tests::http_server::MockServer;
 use hookgate_tests::poll::until;
-use hookgate_tests::provider::{Connection, Response};
+use hookgate_tests::provider::Response;
 use hookgate_tests::site::Site;
 use serde_json::Value;
-use tempfile::TempDir;
 
 use crate::setup;
 

@@ -8,7 +8,6 @@ use hookgate_tests::assert::assert_contains;
 use hookgate_tests::cli;
 use hookgate_tests::gateway::{self, Gateway};
 use hookgate_tests::poll::until;
-use hookgate_tests::provider::Connection;
 use serde_json::{Value, json};
 
 use crate::remote::site::emulator;

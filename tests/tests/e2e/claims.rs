@@ -4,10 +4,8 @@ use hookgate_tests::assert::assert_contains;
 use hookgate_tests::cli;
 use hookgate_tests::gateway::{self, Gateway};
 use hookgate_tests::poll::DEADLINE;
-use hookgate_tests::provider::Connection;
 use hookgate_tests::sign;
 use tempfile::TempDir;
-use tokio::time::timeout;
 
 use crate::setup::{self, SECRET};
 

@@ -18,7 +18,6 @@ use client::Consumer;
 use hookgate_backends::aws::Aws;
 use hookgate_tests::cli;
 use hookgate_tests::gateway::{self, Gateway};
-use hookgate_tests::provider::Connection;
 use tempfile::TempDir;
 
 use crate::setup::{self, SECRET};

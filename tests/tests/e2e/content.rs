@@ -2,12 +2,11 @@
 //! Neither a change to unsigned data in transit nor a retry counter may create a second event.
 
 use data_encoding::{BASE64, HEXLOWER};
-use hookgate_process::clock::{Clock as _, SystemClock};
 use hookgate_tests::assert::assert_contains;
 use hookgate_tests::gateway::Gateway;
 use hookgate_tests::provider::{Connection, Signed};
 use hookgate_tests::sign;
-use ring::{digest, hmac};
+use ring::digest;
 use serde_json::json;
 
 use crate::setup;

@@ -5,7 +5,7 @@
 use data_encoding::{BASE64URL_NOPAD, HEXLOWER};
 use hookgate_process::clock::{Clock as _, SystemClock};
 use hookgate_tests::gateway::Gateway;
-use hookgate_tests::provider::{Connection, Response, Signed};
+use hookgate_tests::provider::{Connection, Signed};
 use hookgate_tests::sign;
 use hookgate_tests::sign::{hmac_sha256, hmac_sha256_base64, hmac_sha256_hex};
 use hookgate_tests::site::Site;

@@ -8,7 +8,7 @@ mod reload;
 mod sso;
 mod worker;
 
-use account::{Account, OBJECT, readyz};
+use account::{Account, OBJECT};
 use hookgate_backends::proxy::{Fault, Plan};
 use hookgate_tests::gateway::Gateway;
 use hookgate_tests::poll::until;

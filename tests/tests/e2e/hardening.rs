@@ -7,7 +7,7 @@ use std::process::Command as Plain;
 
 use hookgate_tests::assert::assert_contains;
 use hookgate_tests::gateway::{self, Gateway};
-use hookgate_tests::provider::{Connection, Signed};
+use hookgate_tests::provider::Signed;
 
 use crate::setup;
 

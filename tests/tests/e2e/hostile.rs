@@ -3,7 +3,6 @@
 
 mod frames;
 
-use std::path::Path;
 use std::sync::Arc;
 
 use frames::Frame;
@@ -313,14 +312,17 @@ async fn idle(gateway: &Gateway, count: usize) -> Vec<TcpStream> {
 
 #[tokio::test]
 async fn ten_thousand_idle_connections_are_cheap_and_are_evicted_for_new_ones() {
-    const LIMIT: usize = 10_000;
+    const MAX_CONNECTIONS: usize = 10_000;
     raise_file_limit();
     let (_directory, gateway) = gateway("").await;
     let before = gateway.memory().expect("its memory");
-    let open = idle(&gateway, LIMIT + 200).await;
+    let open = idle(&gateway, MAX_CONNECTIONS + 200).await;
     let more = gateway.memory().expect("its memory").saturating_sub(before);
     assert_eq!(status(&gateway, "more").await, 202);
-    assert!(more < LIMIT * (32 << 10), "{more} bytes more than before");
+    assert!(
+        more < MAX_CONNECTIONS * (32 << 10),
+        "{more} bytes more than before"
+    );
     drop(open);
 }
 

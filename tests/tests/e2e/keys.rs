@@ -253,9 +253,9 @@ async fn sns_is_verified_by_certificates_that_are_fetched_and_its_subscription_i
     // A subscription is confirmed before the gateway responds, and never through a URL on a foreign host.
     sns.has(GOOD, 200, CERTIFICATE);
     let confirm = "/?Action=ConfirmSubscription&Token=2336412f37";
-    until("the failure is no longer remembered", || {
+    until("the failure is no longer remembered", async || {
         let signed = notification("n-4", &at(GOOD));
-        async move { gateway.send(&signed).await.is_success() }
+        gateway.send(&signed).await.is_success()
     })
     .await;
     assert_eq!(

@@ -9,7 +9,6 @@ use hookgate_tests::gateway::{self, Gateway};
 use hookgate_tests::poll::{DEADLINE, until};
 use hookgate_tests::site::Site;
 use hookgate_tests::{raw, sign};
-use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::time::timeout;

@@ -6,7 +6,7 @@ use std::path::Path;
 use data_encoding::BASE64URL_NOPAD;
 use hookgate::http::client;
 use hookgate_tests::cli;
-use hookgate_tests::gateway::{self, Gateway};
+use hookgate_tests::gateway::{self};
 use hookgate_tests::poll::until;
 use hookgate_tests::provider::{Connection, Signed};
 use hookgate_tests::sign;

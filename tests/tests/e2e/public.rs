@@ -16,9 +16,8 @@ mod secrets;
 mod shapes;
 
 use data_encoding::BASE64;
-use hookgate_process::clock::{Clock as _, SystemClock};
 use hookgate_tests::gateway::Gateway;
-use hookgate_tests::provider::{Connection, Response, Signed};
+use hookgate_tests::provider::Signed;
 use hookgate_tests::sign::hmac_sha256_hex;
 use hookgate_tests::site::Site;
 use serde_json::Value;

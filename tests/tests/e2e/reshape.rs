@@ -8,7 +8,6 @@ mod sandbox;
 mod templates;
 mod transforms;
 
-use std::fs;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, Ordering};
 
@@ -18,7 +17,7 @@ use hookgate_tests::http_server::{MockServer, RecordedRequest};
 use hookgate_tests::poll::until_within;
 use hookgate_tests::provider::Signed;
 use hookgate_tests::sign;
-use hookgate_tests::wait::PATIENCE;
+use hookgate_tests::wait::STEP_TIMEOUT;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
@@ -104,7 +103,7 @@ fn requests(site: &AppSite, name: &str) -> Vec<RecordedRequest> {
 /// Waits until [`requests`] has at least `count` requests, and returns all of them.
 async fn received(site: &AppSite, name: &str, count: usize) -> Vec<RecordedRequest> {
     let description = format!("{name} receives {count} requests");
-    until_within(PATIENCE, &description, async || {
+    until_within(STEP_TIMEOUT, &description, async || {
         requests(site, name).len() >= count
     })
     .await;

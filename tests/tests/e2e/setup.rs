@@ -2,11 +2,9 @@
 //! recompiling, and polling.
 
 use std::fs::OpenOptions;
-use std::future::Future;
 use std::io::{self, Write as _};
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
 
 use hookgate_tests::poll::{DEADLINE, until_zero};
 use hookgate_tests::provider::Signed;

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Output;
 
 use hookgate_tests::gateway::Gateway;
-use hookgate_tests::provider::{Connection, Response};
+use hookgate_tests::provider::Response;
 use hookgate_tests::worker::{self, Destination, Worker};
 use http::HeaderMap;
 use serde_json::{Value, json};

@@ -6,7 +6,7 @@ use std::process::Stdio;
 use hookgate_tests::assert::assert_contains;
 use hookgate_tests::gateway::built;
 use hookgate_tests::poll::until;
-use hookgate_tests::provider::{Connection, Signed};
+use hookgate_tests::provider::Signed;
 use hookgate_tests::sign;
 use tokio::process::Command;
 

@@ -155,7 +155,7 @@ async fn a_sample_that_its_plugin_fails_on_is_warned_of() {
         [("secret", SECRET.as_bytes())],
         "public_url = \"https://h.test/\"",
     );
-    let site = Site::new(&head).and_then(|site| site.source("s", "messagebird", &secret, url));
+    let site = Site::new(&head).source("s", "messagebird", &secret, url);
     let (is_good, output) = site.check().await;
     let message = "warning: tenants.acme.sources.s: the plugin's sample would get 500: the plugin used up its fuel";
     assert!(is_good && output.contains(message), "{output}");

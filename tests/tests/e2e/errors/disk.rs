@@ -215,7 +215,7 @@ async fn consumers_free_space_on_a_full_disk() {
 }
 
 #[tokio::test]
-async fn consumers_free_space_on_a_full_disk() {
+async fn consumers_empty_a_file_that_may_not_grow() {
     let directory = setup::configured(&config());
     listen(directory.path());
     let gateway = SmallDisk::Limit.serve(directory.path()).await;

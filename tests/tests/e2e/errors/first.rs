@@ -10,7 +10,6 @@ use hookgate_tests::assert::assert_contains;
 use hookgate_tests::files;
 use hookgate_tests::gateway::{self, Gateway};
 use hookgate_tests::poll::until;
-use hookgate_tests::provider::Connection;
 use hookgate_tests::worker;
 use insta::assert_snapshot;
 use tokio::process::Command;

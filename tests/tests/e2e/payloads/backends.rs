@@ -7,7 +7,7 @@ use hookgate_backends::aws::Aws;
 use hookgate_backends::s3::S3Server;
 use hookgate_tests::gateway::Gateway;
 use hookgate_tests::http_server::MockServer;
-use hookgate_tests::wait::PATIENCE;
+use hookgate_tests::wait::STEP_TIMEOUT;
 use tokio::process::Command;
 
 use super::site::{AppSite, ENVIRONMENT};
@@ -80,7 +80,7 @@ pub fn python(queue: &Consumer) -> Command {
 
 /// Runs a command that must succeed, and returns its standard output.
 pub async fn output_of(command: &mut Command) -> Vec<u8> {
-    let output = tokio::time::timeout(PATIENCE, command.output())
+    let output = tokio::time::timeout(STEP_TIMEOUT, command.output())
         .await
         .unwrap()
         .unwrap();

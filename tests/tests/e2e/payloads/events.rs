@@ -5,7 +5,7 @@ use std::os::unix::process::ExitStatusExt as _;
 use hookgate_tests::gateway::Gateway;
 use hookgate_tests::provider::{Connection, Signed};
 use hookgate_tests::sign;
-use hookgate_tests::wait::PATIENCE;
+use hookgate_tests::wait::STEP_TIMEOUT;
 use tokio::time::timeout;
 
 use super::site::SECRET;
@@ -46,7 +46,7 @@ pub fn github(id: &str, length: usize) -> Signed {
 pub async fn status(gateway: &Gateway, request: &Signed) -> Option<u16> {
     let mut connection = Connection::to(gateway.ingress);
     // The gateway verifies a large body at a low priority, so the other tests can delay it for minutes.
-    let response = timeout(3 * PATIENCE, connection.deliver(request))
+    let response = timeout(3 * STEP_TIMEOUT, connection.deliver(request))
         .await
         .unwrap();
     Some(response.ok()?.status)
@@ -73,7 +73,7 @@ pub async fn send_until_killed(
     for n in 0..20 {
         let id = format!("{key}{n}");
         let Some(code) = status(&gateway, &build(&id)).await else {
-            let exit = timeout(PATIENCE, gateway.wait()).await.unwrap();
+            let exit = timeout(STEP_TIMEOUT, gateway.wait()).await.unwrap();
             assert_eq!(exit.unwrap().signal(), Some(9));
             return (accepted, id);
         };

@@ -2,21 +2,19 @@
 
 use std::fs;
 use std::os::unix::process::ExitStatusExt as _;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, Ordering};
 
 use hookgate_backends::s3::S3Server;
 use hookgate_tests::cli;
 use hookgate_tests::files;
-use hookgate_tests::gateway::{self, Gateway};
+use hookgate_tests::gateway::Gateway;
 use hookgate_tests::http_server::MockServer;
 use hookgate_tests::poll::{until, until_within};
 use hookgate_tests::provider::Signed;
 use hookgate_tests::site::Site;
-use hookgate_tests::wait::PATIENCE;
-use tempfile::TempDir;
-use tokio::process::Command;
+use hookgate_tests::wait::STEP_TIMEOUT;
 use tokio::time::timeout;
 
 use crate::setup::{self, PLUGIN_CACHE};
@@ -116,7 +114,7 @@ impl AppSite {
     pub async fn killed_at(&self, point: &str) {
         let mut command = self.command("serve");
         command.env("FAILPOINTS", format!("{point}=return"));
-        let output = timeout(PATIENCE, command.output())
+        let output = timeout(STEP_TIMEOUT, command.output())
             .await
             .expect(point)
             .unwrap();
@@ -125,7 +123,7 @@ impl AppSite {
 
     /// Runs a `hookgate` command. Returns whether it succeeded, and all that it printed.
     pub async fn try_run(&self, arguments: &str) -> (bool, String) {
-        let output = cli::run_within(PATIENCE, &mut self.command(arguments)).await;
+        let output = cli::run_within(STEP_TIMEOUT, &mut self.command(arguments)).await;
         (output.code == Some(0), output.text())
     }
 
@@ -147,7 +145,7 @@ impl AppSite {
 
     /// Waits until the application has received exactly this event's body at least `times` times.
     pub async fn receives(&self, event: &Signed, times: usize) {
-        until_within(PATIENCE, "the application receives the body", async || {
+        until_within(STEP_TIMEOUT, "the application receives the body", async || {
             let requests = self.application.requests();
             requests
                 .iter()
@@ -166,7 +164,7 @@ impl AppSite {
     /// Waits until an area of the payload directory has `count` files.
     pub async fn until_objects(&self, area: &str, count: usize) {
         let description = format!("{area}/ has {count} objects");
-        until_within(PATIENCE, &description, async || {
+        until_within(STEP_TIMEOUT, &description, async || {
             self.objects(area).len() == count
         })
         .await;

@@ -2,7 +2,6 @@
 
 use hookgate_tests::assert::assert_contains;
 use hookgate_tests::poll::until;
-use serde_json::Value;
 
 use super::backends::{embedded_queue, in_s3, shared_s3};
 use super::*;

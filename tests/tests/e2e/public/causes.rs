@@ -4,7 +4,8 @@
 use data_encoding::{BASE64, BASE64URL_NOPAD, HEXLOWER};
 use hookgate_process::clock::{Clock as _, SystemClock};
 use hookgate_tests::assert::assert_contains;
-use hookgate_tests::gateway::{self, Gateway};
+use hookgate_tests::gateway::Gateway;
+use hookgate_tests::gateway::{self};
 use hookgate_tests::poll::until;
 use hookgate_tests::provider::Signed;
 use hookgate_tests::raw;
@@ -358,7 +359,7 @@ async fn an_odd_variable_is_named_by_check_the_start_and_the_rejection() {
         .await;
     let output = String::from_utf8(output.unwrap().stdout).unwrap();
     assert!(!output.contains(KEY), "{output}");
-    let gateway = site.path().serve(&environment).await.unwrap();
+    let gateway = Gateway::serve(site.path(), &environment).await;
     let mut rejections = RejectionLog::of(&site);
     for (name, _, odd) in &rows {
         let message = format!("env:{name} looks wrong: {odd}");

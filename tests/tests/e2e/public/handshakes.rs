@@ -9,7 +9,6 @@ use hookgate_tests::sign::{hmac_sha1_base64, hmac_sha256, hmac_sha256_hex};
 use hookgate_tests::site::Site;
 
 use super::{KEY, messages, post, post_hex, site};
-use crate::setup;
 
 const FORM: (&str, &str) = ("Content-Type", "application/x-www-form-urlencoded");
 const SECRET: [(&str, &[u8]); 1] = [("secret", KEY.as_bytes())];

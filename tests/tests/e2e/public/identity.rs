@@ -1,7 +1,6 @@
 //! Tests ids that do not identify the event itself, but an object, a subscription or the trigger of the event.
 
 use data_encoding::{BASE64, BASE64URL_NOPAD, HEXLOWER};
-use hookgate_tests::provider::Signed;
 use hookgate_tests::sign;
 use hookgate_tests::sign::{hmac_sha256, hmac_sha256_base64, hmac_sha256_hex};
 use ring::digest::{SHA256, digest};

@@ -154,13 +154,13 @@ async fn only_a_source_with_basic_credentials_requests_them() {
         ("/in/acme/basic", Some("Basic realm=\"\"")),
         ("/in/acme/other", None),
     ] {
-        let reply = to.send(&http::Method::POST, path, &none, "{}".into());
+        let reply = client::deliver(&to, &http::Method::POST, path, &none, "{}".into());
         let reply = reply.await.unwrap();
-        let request = reply
+        let challenge = reply
             .headers
             .get("www-authenticate")
             .map(|it| it.to_str().unwrap());
-        assert_eq!((reply.status.as_u16(), request), (401, expected));
+        assert_eq!((reply.status.as_u16(), challenge), (401, expected));
     }
     gateway.terminate().await.unwrap();
 }

@@ -3,7 +3,6 @@
 use std::net::SocketAddr;
 
 use bytes::Bytes;
-use hookgate_tests::gateway::Gateway;
 use hookgate_tests::poll::until;
 use hookgate_tests::raw::{exchange, exchange_with_pause};
 use hookgate_tests::sign::hmac_sha256_hex;

@@ -96,7 +96,7 @@ async fn whatever_breaks_every_acknowledged_event_is_queued_once_and_in_order() 
         "{seeds} runs from seed {from} in {:?}: {totals:?}",
         started.elapsed()
     );
-    crate::setup::report_totals([totals.deliveries, totals.lost, totals.doubled]);
+    setup::report_totals([totals.deliveries, totals.lost, totals.doubled]);
     assert!(failures.is_empty(), "\n{}", failures.join("\n"));
     assert!(
         totals.ordered_pairs as u64 >= seeds,

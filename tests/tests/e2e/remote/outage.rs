@@ -1,13 +1,10 @@
 //! Tests backends that are down, slow or throttling: the responses that deliveries get during the outage, and the
 //! recovery afterwards.
 
-use hookgate::http::client;
 use hookgate_backends::proxy::{Fault, Plan};
 use hookgate_tests::poll::until;
-use serde_json::Value;
 
 use super::site::{Node, Proxies, RemoteSite, StoreKind};
-use crate::setup;
 
 /// Starts a gateway that reaches its backends through proxies, with the lines `letters` added to the source of that
 /// name.

@@ -11,19 +11,16 @@ use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
 use fastrand::Rng;
-use hookgate::http::client;
 use hookgate_backends::aws::Aws;
 use hookgate_backends::proxy::{Fault, Plan};
 use hookgate_tests::gateway::Gateway;
 use hookgate_tests::poll::until;
 use hookgate_tests::provider::Connection;
-use serde_json::Value;
 use tempfile::TempDir;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::site::{Endpoints, Message, RemoteSite, StoreKind};
-use crate::setup;
 
 /// The number of connections, each of which sends continuously.
 const CONNECTIONS: usize = 100;

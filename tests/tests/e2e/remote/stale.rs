@@ -10,7 +10,6 @@ use hookgate_tests::provider::Connection;
 use rustix::process::Signal;
 
 use super::site::{Node, Proxies, RemoteSite, StoreKind, deliver};
-use crate::setup;
 
 /// The point at which the claim's owner is suspended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

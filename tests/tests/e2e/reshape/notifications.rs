@@ -27,7 +27,7 @@ async fn exactly(site: &AppSite, name: &str, count: usize) -> Vec<Value> {
 
 async fn next_attempt(server: &MockServer) {
     let before = server.requests().len();
-    until_within(PATIENCE, "another attempt", async || {
+    until_within(STEP_TIMEOUT, "another attempt", async || {
         server.requests().len() > before
     })
     .await;

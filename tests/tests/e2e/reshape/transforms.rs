@@ -65,7 +65,7 @@ async fn split_resumes_at_the_failed_item_after_a_retry_a_kill_and_parking() {
     let gateway = site.serve().await;
     let items = ["i0", "i1", "i2", "i3"].map(|id| json!({ "id": id, "kind": "opened" }));
     send(&gateway, "a1", json!({ "events": items })).await;
-    until_within(PATIENCE, "the second item is retried", async || {
+    until_within(STEP_TIMEOUT, "the second item is retried", async || {
         server.requests().len() >= 3
     })
     .await;
@@ -151,7 +151,7 @@ async fn a_new_transform_is_built_tested_reloaded_and_limited() {
 
     site.write("tidy/src/lib.rs", HOSTILE);
     run_line(&site, lines[1]).await;
-    until_within(PATIENCE, "the new build is loaded", async || {
+    until_within(STEP_TIMEOUT, "the new build is loaded", async || {
         gateway
             .metric("hookgate_reloads_total{result=\"taken\"}")
             .await

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::Stdio;
 
 use hookgate_tests::poll::DEADLINE;
-use hookgate_tests::provider::{Connection, Signed};
+use hookgate_tests::provider::Signed;
 use hookgate_tests::sign;
 use hookgate_tests::worker::Worker;
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};

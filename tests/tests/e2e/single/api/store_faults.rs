@@ -5,7 +5,6 @@
 //! copy has only `a1`. The new event `a5` must follow them.
 
 use std::fs;
-use std::path::PathBuf;
 
 use Fault::{BitChanged, Empty, Foreign, Missing, Older, Truncated};
 use Remedy::{AcceptLoss, NotNeeded, Repair, Restore};

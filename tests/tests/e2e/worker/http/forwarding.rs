@@ -3,7 +3,7 @@
 use std::process::Stdio;
 
 use hookgate_consumer::tokio_postgres;
-use hookgate_tests::provider::{Connection, Signed};
+use hookgate_tests::provider::Signed;
 use hookgate_tests::{gateway, sign};
 
 use super::*;

@@ -4,7 +4,6 @@ use hookgate_message::Received;
 
 use super::*;
 use crate::consume::client::Consumer;
-use crate::worker::environment;
 
 const LEFT: &str = "SELECT count(*) FROM hookgate.outbox";
 
