@@ -66,29 +66,6 @@ impl<T: Clone + Send + 'static> MockServer<T> {
         until(&format!("{count} requests arrive"), have_arrived).await;
         self.requests()
     }
-
-    /// Calls `serve` for each connection, with a function that records a request.
-    async fn listen<F>(
-        serve: impl Fn(TcpStream, Arc<dyn Fn(T) + Send + Sync>) -> F + Send + 'static,
-    ) -> io::Result<Self>
-    where
-        F: Future<Output: Send> + Send + 'static,
-    {
-        let listener = TcpListener::bind("127.0.0.1:0").await?;
-        let (address, recorded) = (listener.local_addr()?, Arc::<Mutex<Vec<T>>>::default());
-        let log = Arc::clone(&recorded);
-        let record = Arc::new(move |request| {
-            log.lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .push(request);
-        });
-        tokio::spawn(async move {
-            while let Ok((stream, _)) = listener.accept().await {
-                tokio::spawn(serve(stream, record.clone()));
-            }
-        });
-        Ok(Self { address, recorded })
-    }
 }
 
 impl MockServer {
@@ -97,27 +74,22 @@ impl MockServer {
         respond: impl Fn(&RecordedRequest) -> Option<(u16, String)> + Send + Sync + 'static,
     ) -> io::Result<Self> {
         let respond = Arc::new(respond);
-        Self::listen(move |stream, record| {
+        let recorded = Arc::new(Mutex::new(Vec::new()));
+        let log = Arc::clone(&recorded);
+        let server = serve(move |request| {
             let respond = Arc::clone(&respond);
-            let service = service_fn(move |request: Request<Incoming>| {
-                let (respond, record) = (Arc::clone(&respond), Arc::clone(&record));
-                async move {
-                    let (head, body) = request.into_parts();
-                    let body = body.collect().await.unwrap_or_default().to_bytes();
-                    let request = RecordedRequest { head, body };
-                    let reply = respond(&request);
-                    record(request);
-                    let Some((status, body)) = reply else {
-                        return std::future::pending().await;
-                    };
-                    let mut response = Response::new(Full::<Bytes>::from(body));
-                    *response.status_mut() = StatusCode::from_u16(status).unwrap_or_default();
-                    Ok::<_, Infallible>(response)
-                }
-            });
-            http1::Builder::new().serve_connection(TokioIo::new(stream), service)
-        })
-        .await
+            let log = Arc::clone(&log);
+            async move {
+                let (head, body) = request.into_parts();
+                let body = body.collect().await.unwrap_or_default().to_bytes();
+                let request = RecordedRequest { head, body };
+                let reply = respond(&request);
+                log.lock().expect("no panic").push(request);
+                reply
+            }
+        });
+        let address = server.await?;
+        Ok(Self { address, recorded })
     }
 
     /// Starts a server that responds with `status`, and returns a handle that changes the status.
@@ -138,19 +110,66 @@ impl MockServer<String> {
     /// Starts a forward proxy that connects every client to `upstream`, whichever host the client asks for. It records
     /// the head of each connection's first request.
     pub async fn proxy(upstream: SocketAddr) -> io::Result<Self> {
-        Self::listen(move |mut client, record| async move {
-            let mut head = Vec::new();
-            while !head.ends_with(b"\r\n\r\n") {
-                head.push(client.read_u8().await?);
+        let recorded = Arc::new(Mutex::new(Vec::new()));
+        let log = Arc::clone(&recorded);
+        let server = listen(move |mut client| {
+            let log = Arc::clone(&log);
+            async move {
+                let mut head = Vec::new();
+                while !head.ends_with(b"\r\n\r\n") {
+                    head.push(client.read_u8().await?);
+                }
+                let text = String::from_utf8_lossy(&head).into_owned();
+                log.lock().expect("no panic").push(text);
+                let mut server = TcpStream::connect(upstream).await?;
+                match head.starts_with(b"CONNECT ") {
+                    true => client.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await?,
+                    false => server.write_all(&head).await?,
+                }
+                tokio::io::copy_bidirectional(&mut client, &mut server).await
             }
-            record(String::from_utf8_lossy(&head).into_owned());
-            let mut server = TcpStream::connect(upstream).await?;
-            match head.starts_with(b"CONNECT ") {
-                true => client.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await?,
-                false => server.write_all(&head).await?,
-            }
-            tokio::io::copy_bidirectional(&mut client, &mut server).await
-        })
-        .await
+        });
+        let address = server.await?;
+        Ok(Self { address, recorded })
     }
+}
+
+/// Serves HTTP on a free loopback port, and returns its address. `respond` returns the status and body of each
+/// response, or `None` to never respond.
+pub async fn serve<F>(
+    respond: impl Fn(Request<Incoming>) -> F + Clone + Send + 'static,
+) -> io::Result<SocketAddr>
+where
+    F: Future<Output = Option<(u16, String)>> + Send + 'static,
+{
+    let service = service_fn(move |request| {
+        let reply = respond(request);
+        async move {
+            let Some((status, body)) = reply.await else {
+                return std::future::pending().await;
+            };
+            let mut response = Response::new(Full::<Bytes>::from(body));
+            *response.status_mut() = StatusCode::from_u16(status).unwrap_or_default();
+            Ok::<_, Infallible>(response)
+        }
+    });
+    listen(move |stream| {
+        http1::Builder::new().serve_connection(TokioIo::new(stream), service.clone())
+    })
+    .await
+}
+
+/// Listens on a free loopback port and returns its address. Runs `handle` in a new task for each connection.
+pub async fn listen<F>(handle: impl Fn(TcpStream) -> F + Send + 'static) -> io::Result<SocketAddr>
+where
+    F: Future<Output: Send> + Send + 'static,
+{
+    let listener = TcpListener::bind("127.0.0.1:0").await?;
+    let address = listener.local_addr()?;
+    tokio::spawn(async move {
+        while let Ok((stream, _)) = listener.accept().await {
+            tokio::spawn(handle(stream));
+        }
+    });
+    Ok(address)
 }

@@ -159,23 +159,11 @@ impl Destination {
 
     /// Starts listening on a free port and returns the address.
     pub async fn listen(&self) -> io::Result<SocketAddr> {
-        let listener = TcpListener::bind("127.0.0.1:0").await?;
-        let address = listener.local_addr()?;
-        let all = self.clone();
-        tokio::spawn(async move {
-            while let Ok((stream, _)) = listener.accept().await {
-                let all = all.clone();
-                let service = service_fn(move |request| {
-                    let all = all.clone();
-                    async move { Ok::<_, Infallible>(all.respond(request).await) }
-                });
-                tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(stream), service));
-            }
-        });
-        Ok(address)
+        let destination = self.clone();
+        crate::http_server::serve(move |request| destination.clone().respond(request)).await
     }
 
-    async fn respond(&self, request: Request<Incoming>) -> Response<Full<Bytes>> {
+    async fn respond(self, request: Request<Incoming>) -> Option<(u16, String)> {
         let header = |name: &str| {
             let value = request.headers().get(name);
             let value = value.map(http::HeaderValue::as_bytes).unwrap_or_default();
@@ -189,12 +177,8 @@ impl Destination {
         let (head, body) = request.into_parts();
         let complete = body.collect().await.ok();
         let complete = complete.map(|body| (head.headers, body.to_bytes()));
-        let Some((status, reason)) = self.record(key, event, complete) else {
-            return std::future::pending().await;
-        };
-        let mut response = Response::new(Full::from(reason));
-        *response.status_mut() = StatusCode::from_u16(status).unwrap_or_default();
-        response
+        let (status, reason) = self.record(key, event, complete)?;
+        Some((status, reason.to_owned()))
     }
 
     /// Records a request. Returns the status and body of the response, or `None` if no response should be sent.

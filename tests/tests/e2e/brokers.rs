@@ -85,7 +85,7 @@ async fn kafka_gets_cloudevents_in_order_after_an_outage_and_a_rejection_stops_o
             ",ce_subject=a,",
             ",idempotency-key=",
         ] {
-            assert_contains(&record, header);
+            assert_contains(record, header);
         }
     }
     assert!(!log(site.path()).contains(PASSWORD));

@@ -365,5 +365,5 @@ async fn an_invalid_log_filter_is_logged() {
     let lines = logged(&output.stderr);
     let (level, message) = &lines[0];
     assert_eq!(level, "WARN");
-    assert_contains(&message, "did you mean `info` instead of `inof`?");
+    assert_contains(message, "did you mean `info` instead of `inof`?");
 }

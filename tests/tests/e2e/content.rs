@@ -151,7 +151,7 @@ async fn where_only_a_nonce_is_signed_the_body_is_the_content() {
     one_event(&gateway, &mailgun(&at, "e2"), &mailgun(&at, "e2")).await;
     for event in gateway.queued().await {
         let context = event["attributes"]["hookgate"].as_str().unwrap();
-        assert_contains(&context, r#""unsigned":["id","type""#);
+        assert_contains(context, r#""unsigned":["id","type""#);
     }
     gateway.terminate().await.unwrap();
 }

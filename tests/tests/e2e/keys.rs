@@ -104,24 +104,20 @@ async fn serve(host: &str, site: Arc<KeyServer>) -> (std::net::SocketAddr, Strin
         )
         .unwrap();
     let acceptor = TlsAcceptor::from(Arc::new(tls));
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let address = listener.local_addr().unwrap();
-    tokio::spawn(async move {
-        while let Ok((stream, _)) = listener.accept().await {
-            let (acceptor, site) = (acceptor.clone(), Arc::clone(&site));
-            tokio::spawn(async move {
-                let Ok(mut stream) = acceptor.accept(stream).await else {
-                    return;
-                };
-                let mut head = vec![0; 4096];
-                let length = stream.read(&mut head).await.unwrap_or(0);
-                let response = site.respond(&String::from_utf8_lossy(&head[..length]));
-                let _ = stream.write_all(response.as_bytes()).await;
-                let _ = stream.shutdown().await;
-            });
+    let server = hookgate_tests::http_server::listen(move |stream| {
+        let (acceptor, site) = (acceptor.clone(), Arc::clone(&site));
+        async move {
+            let Ok(mut stream) = acceptor.accept(stream).await else {
+                return;
+            };
+            let mut head = vec![0; 4096];
+            let length = stream.read(&mut head).await.unwrap_or(0);
+            let response = site.respond(&String::from_utf8_lossy(&head[..length]));
+            let _ = stream.write_all(response.as_bytes()).await;
+            let _ = stream.shutdown().await;
         }
     });
-    (address, authority.pem())
+    (server.await.unwrap(), authority.pem())
 }
 
 /// Signs bytes with the test key, as the provider would with its own.

@@ -120,9 +120,9 @@ async fn every_rejection_is_logged_with_actual_and_allowed_values() {
         "{unknown}"
     );
     let large = line(&log, "too large: refused with 413");
-    assert_contains(&large, "size=65537 max_body=65536");
+    assert_contains(large, "size=65537 max_body=65536");
     let wide = line(&log, "refused with 431");
-    assert_contains(&wide, "max_header_bytes=32768 max_headers=100");
+    assert_contains(wide, "max_header_bytes=32768 max_headers=100");
     let read = wide
         .split(" read=")
         .nth(1)
@@ -130,9 +130,9 @@ async fn every_rejection_is_logged_with_actual_and_allowed_values() {
     let read: usize = read.unwrap().parse().unwrap();
     assert!((32 << 10..=201 << 10).contains(&read), "{wide}");
     let late = line(&log, "refused with 408");
-    assert_contains(&late, "read=3 announced=10 body_timeout=300ms");
+    assert_contains(late, "read=3 announced=10 body_timeout=300ms");
     let stale = line(&log, "kind=\"stale\"");
-    assert_contains(&stale, " s more than `max_age` of 300 s allows");
+    assert_contains(stale, " s more than `max_age` of 300 s allows");
 }
 
 #[tokio::test]
@@ -153,7 +153,7 @@ async fn too_many_requests_at_once_are_reported_with_their_limit() {
     drop(slow);
     let log = fixture.log().await;
     let line = line(&log, "too many requests at once: refused with 503");
-    assert_contains(&line, "max_requests=1");
+    assert_contains(line, "max_requests=1");
 }
 
 #[tokio::test]
@@ -171,8 +171,8 @@ async fn a_bad_signature_is_explained_where_that_is_cheap() {
         "with the key's form \\\"hex\\\"",
     ] {
         let rejected = line(&log, is_expected);
-        assert_contains(&rejected, "kind=\"bad-signature\"");
-        assert_contains(&rejected, "would_fit=");
+        assert_contains(rejected, "kind=\"bad-signature\"");
+        assert_contains(rejected, "would_fit=");
     }
     assert_eq!(log.matches("kind=\"bad-signature\"").count(), 4, "{log}");
     assert_eq!(log.matches("would_fit=").count(), 3, "{log}");

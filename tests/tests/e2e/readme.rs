@@ -9,6 +9,7 @@ use hookgate_tests::assert::assert_contains;
 use hookgate_tests::gateway::{self, Gateway};
 use hookgate_tests::poll::{DEADLINE, until};
 use hookgate_tests::provider::Connection;
+use hookgate_tests::site::Site;
 use hookgate_tests::worker::{Destination, Worker};
 use tokio::process::Command;
 
@@ -95,7 +96,7 @@ fn tables(text: &str, keeps: impl Fn(&str) -> bool) -> String {
 
 /// A shell in an empty directory that runs a page's commands one at a time, and the application that they deliver to.
 struct Shell {
-    directory: tempfile::TempDir,
+    site: Site,
     application: Destination,
     /// The application's address, which replaces `localhost:3000`.
     address: SocketAddr,
@@ -108,7 +109,7 @@ impl Shell {
         let application = Destination::default();
         let address = application.listen().await.expect("an application");
         Self {
-            directory: setup::directory(),
+            site: Site::for_gateway(setup::directory(), &[]),
             application,
             address,
             gateway: None,
@@ -123,14 +124,6 @@ impl Shell {
         shell
     }
 
-    fn read(&self, file: &str) -> String {
-        std::fs::read_to_string(self.directory.path().join(file)).expect("a file")
-    }
-
-    fn write(&self, file: &str, text: &str) {
-        std::fs::write(self.directory.path().join(file), text).expect("a file");
-    }
-
     fn with_application(&self, text: &str) -> String {
         let address = format!("localhost:{}/", self.address.port());
         text.replace("localhost:3000/", &address)
@@ -138,11 +131,11 @@ impl Shell {
 
     /// Replaces the default ports that `init` wrote to `file` with free ports and with the application's port.
     fn replace_ports(&self, file: &str) {
-        let mut config = self.with_application(&self.read(file));
+        let mut config = self.with_application(&self.site.read(file));
         for usual in [":8080", ":8081", ":8082", ":8090", ":9324"] {
             config = config.replace(&format!("{usual}\""), &format!(":{}\"", port()));
         }
-        self.write(file, &config);
+        self.site.write(file, &config);
     }
 
     fn command(&self, line: &str) -> Command {
@@ -154,7 +147,7 @@ impl Shell {
             .args(["-eu", "-c", &format!("exec {line}")])
             .env("PATH", format!("{}:{path}", programs.display()))
             .env("ORDERS_SECRET", SECRET)
-            .current_dir(self.directory.path())
+            .current_dir(self.site.path())
             .stdin(Stdio::null())
             .kill_on_drop(true);
         shell
@@ -195,7 +188,7 @@ impl Shell {
 
     /// Starts a program in the background, and waits until it is ready.
     async fn start(&mut self, line: &str) {
-        let (command, here) = (self.command(line), self.directory.path());
+        let (command, here) = (self.command(line), self.site.path());
         if line.starts_with("hookgate serve") {
             self.gateway = Some(Gateway::launch(command, here).await);
         } else {
@@ -271,8 +264,9 @@ async fn events_that_the_separate_worker_parked_are_replayed_in_order_after_the_
     shell
         .follow(&["hookgate init", "hookgate-worker init"])
         .await;
-    let before = shell.read("hookgate.toml") + &setup::orders("acme", "orders", "ORDERS_SECRET");
-    shell.write("hookgate.toml", &before);
+    let before =
+        shell.site.read("hookgate.toml") + &setup::orders("acme", "orders", "ORDERS_SECRET");
+    shell.site.write("hookgate.toml", &before);
     shell
         .follow(&["hookgate serve &", "hookgate-worker run &"])
         .await;
@@ -290,15 +284,17 @@ async fn events_that_the_separate_worker_parked_are_replayed_in_order_after_the_
         .lines()
         .find(|line| line.ends_with("| Copy unchanged |"))
         .expect("the sections to copy");
-    let of_worker = tables(&shell.read("worker.toml"), |header| {
+    let of_worker = tables(&shell.site.read("worker.toml"), |header| {
         let name = header.trim_matches(['[', ']']).split('.').next();
         copied.contains(&format!("[{}]", name.unwrap_or_default()))
     });
     assert!(guide.contains("remove `[queue.listen]`"));
     let of_gateway = tables(&before, |header| header != "[queue.listen]");
-    shell.write("hookgate.toml", &(of_gateway + &of_worker));
+    shell
+        .site
+        .write("hookgate.toml", &(of_gateway + &of_worker));
     for file in ["worker.toml", "worker.key"] {
-        std::fs::remove_file(shell.directory.path().join(file)).expect("a file");
+        std::fs::remove_file(shell.site.path().join(file)).expect("a file");
     }
 
     let printed = shell.follow(&commands(guide)).await;
@@ -318,7 +314,9 @@ async fn the_onboarding_guide_brings_an_event_of_a_new_tenant_to_the_application
         .concat()
         .replace("127.0.0.1:8080", &gateway.ingress.to_string())
         .replace("127.0.0.1:8082", &gateway.api.expect("the API").to_string());
-    shell.write("onboard.sh", &shell.with_application(&script));
+    shell
+        .site
+        .write("onboard.sh", &shell.with_application(&script));
     let output = shell
         .command("bash -eu onboard.sh")
         .env("NO_PROXY", "*")
@@ -331,7 +329,7 @@ async fn the_onboarding_guide_brings_an_event_of_a_new_tenant_to_the_application
 
     let function = script.lines().next().expect("the function `api`");
     let operations = blocks(section(MANAGEMENT_API, "Operate a tenant"), "sh");
-    shell.write(
+    shell.site.write(
         "operate.sh",
         &format!("{function}\n{}", operations.concat()),
     );

@@ -94,7 +94,7 @@ impl SingleSite {
     }
 
     fn configure(&self, sections: &str) {
-        self.write("hookgate.toml", &format!("{}{sections}", self.head));
+        self.write("hookgate.toml", format!("{}{sections}", self.head));
     }
 
     /// Changes the file, sends SIGHUP, and returns whether the change was applied.

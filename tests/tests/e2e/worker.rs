@@ -168,15 +168,6 @@ to = ["effects"]
         }
     }
 
-    fn environment<'a>(&'a self, failpoints: &'a str) -> [(&'static str, &'a str); 4] {
-        [
-            ("FAILPOINTS", failpoints),
-            setup::SHORT_TIMERS,
-            ("AWS_ACCESS_KEY_ID", &self.account),
-            ("AWS_SECRET_ACCESS_KEY", "secret"),
-        ]
-    }
-
     /// Makes the destination reject the order `id` with `status`.
     fn reject(&self, id: &str, status: u16) {
         let event = format!("{SOURCE}{id}");

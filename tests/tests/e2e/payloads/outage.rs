@@ -13,7 +13,7 @@ use super::*;
 use crate::consume::client::Consumer;
 
 /// A private queue and claim store, and the site whose payload directory all gateways share.
-struct Deployment {
+struct OutageFixture {
     aws: Aws,
     redis: Redis,
     queue: Consumer,
@@ -21,7 +21,7 @@ struct Deployment {
     settings: String,
 }
 
-impl Deployment {
+impl OutageFixture {
     async fn start() -> Self {
         let (aws, redis) = (Aws::start().unwrap(), Redis::start(&[]).unwrap());
         let (sqs, queue) = in_sqs(&aws, "events").await;
@@ -76,7 +76,7 @@ async fn send_for(gateway: &Gateway, key: char, duration: Duration) -> Vec<Strin
 #[tokio::test]
 async fn every_event_of_an_outage_is_accepted_and_two_gateways_drain_it_once() {
     let seconds = std::env::var("OUTAGE_SECONDS").map_or(4, |seconds| seconds.parse().unwrap());
-    let deployment = Deployment::start().await;
+    let deployment = OutageFixture::start().await;
     let (first, second) = (deployment.serve("").await, deployment.serve("").await);
     deployment.signal(Signal::STOP);
     let senders = [(&first, 'a'), (&first, 'b'), (&second, 'c'), (&second, 'd')];
@@ -100,7 +100,7 @@ async fn every_event_of_an_outage_is_accepted_and_two_gateways_drain_it_once() {
 
 #[tokio::test]
 async fn kills_during_and_after_an_outage_lose_no_accepted_event() {
-    let deployment = Deployment::start().await;
+    let deployment = OutageFixture::start().await;
     let mut senders = Vec::new();
     for (key, point) in [
         ('a', "before-spill"),
@@ -126,7 +126,7 @@ async fn kills_during_and_after_an_outage_lose_no_accepted_event() {
 
 #[tokio::test]
 async fn a_gateway_that_starts_during_an_outage_is_ready_and_spills() {
-    let deployment = Deployment::start().await;
+    let deployment = OutageFixture::start().await;
     deployment.signal(Signal::STOP);
     let gateway = deployment.serve("").await;
     let readiness = hookgate::http::client::get(gateway.admin, "/readyz").await;

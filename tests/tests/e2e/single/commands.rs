@@ -215,7 +215,7 @@ async fn a_second_worker_on_the_same_parking_store_is_rejected_with_the_reason()
 
     site.write(
         "second.toml",
-        &format!(
+        format!(
             "{}[store]\npath = 'other'\n{}",
             setup::head(),
             application.tenant("acme", "")

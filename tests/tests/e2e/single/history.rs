@@ -338,7 +338,7 @@ async fn a_separate_worker_records_the_events_that_the_gateway_did_not() {
 
     site.write(
         "worker.toml",
-        &format!(
+        format!(
             "queue = {{ url = 'http://127.0.0.1:{port}/000000000000/events.fifo', access_key = 'worker', secret = 'env:SECRET' }}\n\
              admin.listen = '127.0.0.1:0'\ndestinations.app = {{ url = '{}', allow_private = true }}\nroutes = [{{ to = ['app'] }}]\n{SQLITE}",
             application.url

@@ -117,7 +117,7 @@ async fn the_manuals_procedure_restores_a_lost_disk() {
     fs::remove_dir_all(site.path().join("data")).unwrap();
     let backup = files::contents(&site.path().join("monday"));
 
-    site.write("encryption.key", &KEY.to_uppercase());
+    site.write("encryption.key", KEY.to_uppercase());
     site.expect("restore monday", 1, "encryption.key").await;
     assert!(files::contents(&site.path().join("data")).is_empty());
     site.write("encryption.key", KEY);
@@ -295,7 +295,7 @@ async fn only_a_successful_restore_ends_an_interrupted_one() {
     fs::remove_dir_all(site.path().join("data")).unwrap();
     assert!(is_killed(&site, "restore copy", 2).await);
     site.expect("repair", 1, "was interrupted").await;
-    site.write("encryption.key", &KEY.to_uppercase());
+    site.write("encryption.key", KEY.to_uppercase());
     site.run("restore copy", 1).await;
     site.write("encryption.key", KEY);
     site.expect("serve", 1, "has not finished").await;

@@ -352,7 +352,7 @@ async fn a_separate_worker_runs_the_jobs_for_its_destinations() {
     let gateway = site.serve().await;
     site.write(
         "worker.toml",
-        &format!(
+        format!(
             "queue = {{ url = 'http://127.0.0.1:{port}/000000000000/events.fifo', access_key = 'worker', secret = 'env:SECRET' }}\n\
              admin.listen = '127.0.0.1:0'\ndestinations.app = {{ url = '{}', allow_private = true }}\n\
              routes = [{{ tenant = 'acme', to = ['app'] }}, {{ tenant = 'beta', to = [] }}]\n{SQLITE}",

@@ -40,7 +40,7 @@ impl DestinationTest {
         let queue = "[queue]\nurl = 'http://127.0.0.1:1/0/events.fifo'";
         self.site.write(
             "worker.toml",
-            &format!("{queue}\n[[routes]]\nto = ['app']\n[destinations.app]\n{destination}\n"),
+            format!("{queue}\n[[routes]]\nto = ['app']\n[destinations.app]\n{destination}\n"),
         );
         let mut command = self.site.command(arguments);
         command.envs(environment.iter().copied());

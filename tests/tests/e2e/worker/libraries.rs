@@ -71,13 +71,13 @@ impl Language {
 }
 
 /// A running application and a worker that delivers to it. Both are killed when this value is dropped.
-struct Application {
+struct LibraryApp {
     process: Child,
     output: Lines<BufReader<ChildStdout>>,
     _worker: Worker,
 }
 
-impl Application {
+impl LibraryApp {
     /// Starts the application for `library`, makes it the site's destination, and starts a worker.
     async fn start(site: &WorkerSite, language: Language, library: &str, secret: &str) -> Self {
         let mut process = language
@@ -151,7 +151,7 @@ async fn forward_original(
     provider: &str,
     settings: &str,
     event: &Signed,
-) -> (WorkerSite, Application) {
+) -> (WorkerSite, LibraryApp) {
     let source = format!(
         "[tenants.acme.sources.{provider}]\nplugin = \"{provider}\"\nsecrets.secret = [\"env:SECRET\"]\n{settings}\n"
     );
@@ -159,7 +159,7 @@ async fn forward_original(
     add_destination_setting(&site, "request = \"original\"");
     deliver(&site, event).await;
     let application =
-        Application::start(&site, Language::JavaScript, provider, PROVIDER_SECRET).await;
+        LibraryApp::start(&site, Language::JavaScript, provider, PROVIDER_SECRET).await;
     (site, application)
 }
 
@@ -206,7 +206,7 @@ async fn site_signing_with(secret: &str) -> WorkerSite {
 async fn assert_verified(languages: &[Language], library: &str, secret: &str) {
     for &language in languages {
         let site = site_signing_with(secret).await;
-        let application = Application::start(&site, language, library, secret).await;
+        let application = LibraryApp::start(&site, language, library, secret).await;
         assert_eq!(application.accepted(&site).await, "a0", "{language:?}");
     }
 }
@@ -246,7 +246,7 @@ async fn the_standard_webhooks_libraries_reject_a_request_signed_with_another_se
     for language in LANGUAGES {
         let site = site_signing_with("another-secret-of-the-tests").await;
         let application =
-            Application::start(&site, language, "standard-webhooks", PADDED_SECRET).await;
+            LibraryApp::start(&site, language, "standard-webhooks", PADDED_SECRET).await;
         let details = ["401 Unauthorized", "No matching signature found"];
         application.expect_rejection(&site, &details).await;
     }
@@ -263,7 +263,7 @@ async fn cloudevent_attributes(library: &str, setting: &str) -> String {
         ("X-Signature", signature.as_str()),
     ];
     deliver(&site, &Signed::post("acme/cloud", &headers, CLOUDEVENT)).await;
-    let application = Application::start(&site, Language::Python, library, "").await;
+    let application = LibraryApp::start(&site, Language::Python, library, "").await;
     application.accepted(&site).await
 }
 

@@ -128,7 +128,7 @@ impl Providers {
             copies.spawn(async move {
                 providers
                     .retry_until_accepted(event, Rng::with_seed(seed))
-                    .await
+                    .await;
             });
         }
         while copies.join_next().await.is_some() {}

@@ -35,9 +35,9 @@ async fn start() -> (SingleSite, Gateway) {
         site_with(""),
         rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap(),
     );
-    site.write("api.pem", &created.cert.pem());
-    site.write("api.key", &created.signing_key.serialize_pem());
-    site.write("admin.key", &format!("\u{feff}{ADMIN}\r\n"));
+    site.write("api.pem", created.cert.pem());
+    site.write("api.key", created.signing_key.serialize_pem());
+    site.write("admin.key", format!("\u{feff}{ADMIN}\r\n"));
     let api = API.replace(":0'", &format!(":{}'", setup::port()));
     site.configure(&format!(
         "{api}tls_certificate = 'api.pem'\ntls_key = 'api.key'\n"
@@ -52,7 +52,7 @@ async fn commands_onboard_change_and_delete_a_tenant() {
     site.write("next.key", "the next secret of the provider\r\n");
     site.write(
         "orders.json",
-        &format!("\u{feff}{:#}", orders()).replace('\n', "\r\n"),
+        format!("\u{feff}{:#}", orders()).replace('\n', "\r\n"),
     );
     for line in COMMANDS.trim().replace("URL", &application.url).lines() {
         let fields: Vec<_> = line.split(" | ").map(str::trim).collect();

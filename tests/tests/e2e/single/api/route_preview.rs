@@ -9,7 +9,7 @@ fn record(site: &SingleSite, secret: &str, id: &str) {
         "provider": "hmac", "scheme": "hmac", "kind": "webhook", "expect": "valid", "timestamp_now": 1_700_000_000,
         "method": "POST", "hookgate_target": order.target, "headers": headers, "body": str::from_utf8(&order.body).unwrap(),
     }]);
-    site.write("order.json", &recording.to_string());
+    site.write("order.json", recording.to_string());
 }
 
 #[tokio::test]

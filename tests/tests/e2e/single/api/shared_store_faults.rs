@@ -58,10 +58,9 @@ impl Installation {
     }
 
     async fn run(&self, arguments: &str, code: i32) -> String {
-        let output = tokio::time::timeout(DEADLINE, self.command(arguments).output());
-        let output = output.await.unwrap().unwrap();
-        assert_eq!(output.status.code(), Some(code), "{arguments}: {output:?}");
-        String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+        let output = cli::run_within(DEADLINE, &mut self.command(arguments)).await;
+        assert_eq!(output.code, Some(code), "{arguments}: {output:?}");
+        output.text()
     }
 
     async fn serve(&self) -> Gateway {

@@ -97,7 +97,7 @@ async fn a_trusted_certificate_must_still_be_current_and_name_the_host() {
         let pem = trusted.unwrap_or(&server).certificate.pem();
         trial.site.write(
             "trusted.pem",
-            &format!("\u{feff}{}", pem.replace('\n', "\r\n")),
+            format!("\u{feff}{}", pem.replace('\n', "\r\n")),
         );
         let url = format!("https://{}/", server.serve(&application, None).await);
         trial.expect(&url, TRUST, code, expected).await;
@@ -110,9 +110,7 @@ async fn a_trusted_certificate_must_still_be_current_and_name_the_host() {
         &trial.run("destinations test app", &url, &[]).await,
         "TLS failed",
     );
-    trial
-        .site
-        .write("trusted.pem", &authority.certificate.pem());
+    trial.site.write("trusted.pem", authority.certificate.pem());
     let url = format!(
         "url = 'https://{}/'\nallow_private = true",
         issued(2999).serve(&application, None).await
@@ -137,10 +135,10 @@ async fn a_client_certificate_is_presented_and_its_key_is_checked() {
         "https://{}/",
         server.serve(&application, Some(&server)).await
     );
-    trial.site.write("trusted.pem", &server.certificate.pem());
-    trial.site.write("client.pem", &client.certificate.pem());
-    trial.site.write("client.key", &client.key.serialize_pem());
-    trial.site.write("other.key", &server.key.serialize_pem());
+    trial.site.write("trusted.pem", server.certificate.pem());
+    trial.site.write("client.pem", client.certificate.pem());
+    trial.site.write("client.key", client.key.serialize_pem());
+    trial.site.write("other.key", server.key.serialize_pem());
     trial.site.write(
         "both.pem",
         &(client.key.serialize_pem() + &client.certificate.pem()),
@@ -174,7 +172,7 @@ async fn only_the_proxy_gets_the_proxys_credentials() {
         MockServer::with_status(200).await.unwrap(),
     );
     let server = Identity::new("app.test", 2999, None);
-    trial.site.write("trusted.pem", &server.certificate.pem());
+    trial.site.write("trusted.pem", server.certificate.pem());
     for (url, upstream, line) in [
         (
             "https://app.test/a",
@@ -190,7 +188,7 @@ async fn only_the_proxy_gets_the_proxys_credentials() {
         let proxy = MockServer::proxy(upstream).await.unwrap();
         trial
             .site
-            .write("proxy.url", &format!("http://u:p%40ss@{}\n", proxy.address));
+            .write("proxy.url", format!("http://u:p%40ss@{}\n", proxy.address));
         trial
             .expect(url, &format!("{TRUST}proxy = 'file:proxy.url'"), 0, "ok")
             .await;
