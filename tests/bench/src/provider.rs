@@ -119,7 +119,7 @@ impl Provider {
             .expect("a request")
     }
 
-    /// Sends events as fast as they are accepted, until `duration` is over or `limit` events are sent. Returns the rate.
+    /// Sends events as fast as they are accepted, until `duration` ends or `limit` events are sent. Returns the rate.
     pub async fn closed_loop(
         &mut self,
         connections: usize,

@@ -11,6 +11,7 @@ mod json;
 mod library;
 mod pings;
 mod query;
+mod rejection_log;
 mod rotation;
 mod secrets;
 mod shapes;

@@ -316,7 +316,7 @@ async fn the_onboarding_guide_brings_an_event_of_a_new_tenant_to_the_application
         .replace("127.0.0.1:8082", &gateway.api.expect("the API").to_string());
     shell
         .site
-        .write("onboard.sh", &shell.with_application(&script));
+        .write("onboard.sh", shell.with_application(&script));
     let output = shell
         .command("bash -eu onboard.sh")
         .env("NO_PROXY", "*")
@@ -329,10 +329,9 @@ async fn the_onboarding_guide_brings_an_event_of_a_new_tenant_to_the_application
 
     let function = script.lines().next().expect("the function `api`");
     let operations = blocks(section(MANAGEMENT_API, "Operate a tenant"), "sh");
-    shell.site.write(
-        "operate.sh",
-        &format!("{function}\n{}", operations.concat()),
-    );
+    shell
+        .site
+        .write("operate.sh", format!("{function}\n{}", operations.concat()));
     let mut command = shell.command("bash -eu operate.sh");
     let output = command
         .env("NO_PROXY", "*")

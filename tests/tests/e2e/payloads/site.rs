@@ -145,14 +145,18 @@ impl AppSite {
 
     /// Waits until the application has received exactly this event's body at least `times` times.
     pub async fn receives(&self, event: &Signed, times: usize) {
-        until_within(STEP_TIMEOUT, "the application receives the body", async || {
-            let requests = self.application.requests();
-            requests
-                .iter()
-                .filter(|request| request.body == event.body)
-                .count()
-                >= times
-        })
+        until_within(
+            STEP_TIMEOUT,
+            "the application receives the body",
+            async || {
+                let requests = self.application.requests();
+                requests
+                    .iter()
+                    .filter(|request| request.body == event.body)
+                    .count()
+                    >= times
+            },
+        )
         .await;
     }
 

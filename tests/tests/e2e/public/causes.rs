@@ -6,7 +6,6 @@ use hookgate_process::clock::{Clock as _, SystemClock};
 use hookgate_tests::assert::assert_contains;
 use hookgate_tests::gateway::Gateway;
 use hookgate_tests::gateway::{self};
-use hookgate_tests::poll::until;
 use hookgate_tests::provider::Signed;
 use hookgate_tests::raw;
 use hookgate_tests::sign;
@@ -14,6 +13,7 @@ use hookgate_tests::sign::{hmac_sha256_base64, hmac_sha256_hex};
 use hookgate_tests::site::Site;
 use ring::hmac;
 
+use super::rejection_log::RejectionLog;
 use super::{JSON, KEY, context, github, messages, post, site};
 use crate::setup;
 
@@ -26,36 +26,6 @@ fn sources(all: &[(&str, &str, &str)]) -> Site {
         site.source(name, plugin, &[("secret", KEY.as_bytes())], lines)
     };
     all.iter().fold(site(), add)
-}
-
-/// Reads the log lines about rejected deliveries from a site's log, in order.
-pub(super) struct RejectionLog<'a> {
-    site: &'a Site,
-    seen: usize,
-}
-
-impl<'a> RejectionLog<'a> {
-    pub(super) fn of(site: &'a Site) -> Self {
-        Self { site, seen: 0 }
-    }
-
-    /// Waits for the next rejection to be logged and returns its line.
-    pub(super) async fn next(&mut self) -> String {
-        let (site, seen) = (self.site, self.seen);
-        let line = || {
-            let log = site.log();
-            assert!(!log.contains(KEY), "{log}");
-            let whole = log
-                .split_inclusive('\n')
-                .filter(|line| line.ends_with('\n'));
-            let is_rejection =
-                |line: &&str| line.contains(": rejected ") || line.contains(" refused ");
-            whole.filter(is_rejection).nth(seen).map(str::to_owned)
-        };
-        until("a refusal's line", async || line().is_some()).await;
-        self.seen += 1;
-        line().unwrap()
-    }
 }
 
 fn hmac_sha1(text: &str) -> Vec<u8> {

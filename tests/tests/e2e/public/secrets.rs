@@ -6,7 +6,7 @@ use hookgate_tests::raw;
 use hookgate_tests::sign;
 use hookgate_tests::sign::hmac_sha256_base64;
 
-use super::causes::RejectionLog;
+use super::rejection_log::RejectionLog;
 use super::{JSON, KEY, github, post, site};
 
 /// From millw14/merrymen#80 and navali-creations/soothsayer#139: editors and shells add extra bytes to a secret file.
