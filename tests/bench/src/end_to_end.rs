@@ -4,12 +4,6 @@
 //! count until the application has the last event. It then gets half of that rate in an open loop, which gives the
 //! latencies. The servers take turns, and the tables show medians.
 
-#![allow(
-    clippy::print_stdout,
-    clippy::print_stderr,
-    reason = "a program for people"
-)]
-
 mod application;
 pub mod endless_template;
 mod qhook;
@@ -19,16 +13,15 @@ pub mod sustained;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use application::Application;
 use http::{StatusCode, Uri};
 use serde_json::json;
 use tempfile::TempDir;
 
-use crate::history::metric;
 use crate::program::{HEAD, Program, SOURCE, UNLIMITED, destination};
 use crate::provider::{BODY_LENGTH, CONNECTIONS, DISTINCT, Events, OPEN_CONNECTIONS, Provider};
 use crate::queue::Result;
 use crate::report::{self, MISSING, Table, float, medians};
-use application::Application;
 
 /// The number of signed events. The closed loop leaves two thirds of them for the open loop.
 const SUPPLY: u32 = 450_000;
@@ -112,7 +105,7 @@ impl Server<'_> {
         })
     }
 
-    async fn round(self, events: &Events, work: Work, lasts: Duration) -> Result<Figures> {
+    async fn round(self, events: &Events, work: Work, duration: Duration) -> Result<Figures> {
         let mut deployment = self.start(events, work).await?;
         let Deployment {
             program,
@@ -122,7 +115,7 @@ impl Server<'_> {
         } = &mut deployment;
         let (cpu_before, began) = (program.cpu_time()?, Instant::now());
         let accepts = provider
-            .closed_loop(CONNECTIONS, lasts, events.count() / 3)
+            .closed_loop(CONNECTIONS, duration, events.count() / 3)
             .await?;
         let count = f64::from(provider.sent);
         let rate = if work == Work::Accept {
@@ -133,12 +126,16 @@ impl Server<'_> {
         };
         let cpu = program.cpu_time()?.saturating_sub(cpu_before).as_secs_f64() * 1e6 / count;
         let [p50, p99, arrival_p50, arrival_p99] = match work {
-            Work::Latency => application.latencies(provider, half(rate), lasts).await?,
+            Work::Latency => {
+                application
+                    .latencies(provider, half(rate), duration)
+                    .await?
+            }
             Work::Accept | Work::Deliver => [MISSING; 4],
         };
         let memory = program.mebibytes("VmHWM:")?;
         let lost = match self {
-            Self::Initialized(_) => float(metric(program, "hookgate_history_lost_total ").await?),
+            Self::Initialized(_) => float(program.metric("hookgate_history_lost_total ").await?),
             _ => MISSING,
         };
         Ok([
@@ -168,7 +165,7 @@ fn half(rate: f64) -> u32 {
 async fn alternate<const N: usize>(
     setups: &[(&str, Server<'_>, &Events, Work); N],
     rounds: u32,
-    lasts: Duration,
+    duration: Duration,
 ) -> Result<[Vec<Figures>; N]> {
     let mut results: [Vec<Figures>; N] = std::array::from_fn(|_| Vec::new());
     let mut order: Vec<usize> = (0..N).collect();
@@ -176,7 +173,7 @@ async fn alternate<const N: usize>(
         for &index in &order {
             let (name, server, events, work) = setups[index];
             eprintln!("round {round} of {rounds}: {name}");
-            results[index].push(server.round(events, work, lasts).await?);
+            results[index].push(server.round(events, work, duration).await?);
         }
         order.reverse();
     }

@@ -2,12 +2,6 @@
 //!
 //! Both use `hookgate serve` with default settings, and 2 KiB GitHub events on distinct keys.
 
-#![allow(
-    clippy::print_stdout,
-    clippy::print_stderr,
-    reason = "a program for people"
-)]
-
 use std::collections::HashSet;
 use std::convert::Infallible;
 use std::fmt::Write as _;
@@ -30,7 +24,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::open_loop::{attempt, connect};
 use crate::program::{HEAD, Program, SOURCE, destination, event_id, github_event};
-use crate::queue::{Result, memory};
+use crate::queue::Result;
 
 /// The number of events of the failing tenants.
 const BURST: u32 = 10_000;
@@ -79,14 +73,14 @@ impl Application {
             while let Ok((stream, _)) = listener.accept().await {
                 let application = Arc::clone(&application);
                 let service =
-                    service_fn(move |request| Arc::clone(&application).answer(request, behavior));
+                    service_fn(move |request| Arc::clone(&application).respond(request, behavior));
                 connections
                     .spawn(http1::Builder::new().serve_connection(TokioIo::new(stream), service));
             }
         }))
     }
 
-    async fn answer(
+    async fn respond(
         self: Arc<Self>,
         request: http::Request<hyper::body::Incoming>,
         behavior: Behavior,
@@ -131,13 +125,13 @@ impl Application {
 
 /// A running `hookgate serve`. The tenant `b` and the idle tenants have one application, and the tenants `a0`, `a1` and
 /// so on have another.
-struct Site<'a> {
+struct Instance<'a> {
     program: Program,
     gateway: &'a str,
     directory: TempDir,
 }
 
-impl<'a> Site<'a> {
+impl<'a> Instance<'a> {
     fn start(
         gateway: &'a str,
         more: &str,
@@ -156,12 +150,7 @@ impl<'a> Site<'a> {
                 destination(&format!("http://{address}"))
             )?;
         }
-        let program = Program::start(
-            gateway,
-            "serve",
-            &directory.path().join("hookgate.toml"),
-            &text,
-        )?;
+        let program = Program::serve(gateway, directory.path(), &text)?;
         Ok(Self {
             program,
             gateway,
@@ -233,7 +222,7 @@ async fn round(
         TcpListener::bind("127.0.0.1:0").await?,
     );
     socket.bind(([127, 0, 0, 1], 0).into())?;
-    let site = Site::start(
+    let site = Instance::start(
         gateway,
         "",
         (failing, socket.local_addr()?),
@@ -309,7 +298,7 @@ pub async fn large_backlog(gateway: &str, events: u32) -> Result<()> {
         events / 5,
     );
     let address = listener.local_addr()?;
-    let site = Site::start(gateway, "limits.max_backlog = 0\n", (1, address), address)?;
+    let site = Instance::start(gateway, "limits.max_backlog = 0\n", (1, address), address)?;
     let _server = application.serve(listener, Behavior::Healthy);
     println!(
         "| phase | events | events/s | highest MiB | parking file MiB |\n|---|---|---|---|---|"
@@ -324,7 +313,7 @@ pub async fn large_backlog(gateway: &str, events: u32) -> Result<()> {
                 .transpose()?
                 .is_none()
             {
-                highest = highest.max(memory(&site.program.process)?);
+                highest = highest.max(site.program.memory()?);
             }
             let rate = f64::from(count) / began.elapsed().as_secs_f64();
             let file = site

@@ -14,11 +14,13 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use http::{Request, StatusCode};
 use http_body_util::{BodyExt, Full};
-use hyper::client::conn::http1::{SendRequest, handshake};
+use hyper::client::conn::http1::handshake;
 use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
+
+use crate::api::Connection;
 
 /// The initial period that is not measured, while connections and caches warm up.
 pub const WARM_UP: Duration = Duration::from_millis(500);
@@ -32,18 +34,18 @@ pub struct Load {
     /// The number of deliveries per second.
     pub rate: u32,
     /// The duration of the measurement.
-    pub lasts: Duration,
+    pub duration: Duration,
     /// The number of connections, which limits the number of requests in flight.
     pub connections: usize,
     /// The text before and after the number in each body.
-    pub around: (String, String),
+    pub body_frame: (String, String),
     /// The signatures of the bodies, starting with body number 1.
     pub signatures: Vec<String>,
 }
 
 impl Load {
     fn request(&self, number: u64, began: Instant) -> Request<Full<Bytes>> {
-        let (head, tail) = &self.around;
+        let (head, tail) = &self.body_frame;
         // Use the signed bodies in order, and start over when they run out.
         let at = usize::try_from(number).unwrap_or_default() % self.signatures.len();
         let body = format!("{head}{:012}{tail}", at + 1);
@@ -64,7 +66,7 @@ impl Load {
 pub struct Pace {
     pub address: SocketAddr,
     pub rate: u32,
-    pub lasts: Duration,
+    pub duration: Duration,
     pub connections: usize,
     /// The status that counts as success.
     pub accepted: StatusCode,
@@ -73,7 +75,7 @@ pub struct Pace {
 impl Pace {
     /// Returns the number of deliveries, including those of the warm-up.
     pub fn total(&self) -> u64 {
-        let millis = (WARM_UP + self.lasts).as_millis();
+        let millis = (WARM_UP + self.duration).as_millis();
         u64::try_from(millis).unwrap_or(u64::MAX) * u64::from(self.rate) / 1000
     }
 }
@@ -137,7 +139,7 @@ struct Schedule {
     /// One permit for each delivery that is due.
     due: Semaphore,
     next: AtomicU64,
-    taken: Mutex<Vec<(Duration, Instant)>>,
+    samples: Mutex<Vec<(Duration, Instant)>>,
     failed: AtomicUsize,
 }
 
@@ -161,7 +163,7 @@ impl Schedule {
 
     /// Sends due deliveries on one connection until none remain. Deliveries that were already released are sent even
     /// after the scheduled end.
-    async fn deliver(&self, mut connection: SendRequest<Full<Bytes>>) {
+    async fn deliver(&self, mut connection: Connection) {
         let counted_from = self.start + WARM_UP;
         loop {
             if let Ok(permit) = self.due.acquire().await {
@@ -177,11 +179,11 @@ impl Schedule {
             if due < counted_from {
                 continue;
             }
-            let taken = due.elapsed();
-            self.taken
+            let latency = due.elapsed();
+            self.samples
                 .lock()
                 .unwrap_or_else(PoisonError::into_inner)
-                .push((taken, due));
+                .push((latency, due));
             if !good {
                 self.failed.fetch_add(1, Ordering::Relaxed);
             }
@@ -189,16 +191,13 @@ impl Schedule {
     }
 }
 
-pub async fn attempt(
-    connection: &mut SendRequest<Full<Bytes>>,
-    request: Request<Full<Bytes>>,
-) -> bool {
+pub async fn attempt(connection: &mut Connection, request: Request<Full<Bytes>>) -> bool {
     status(connection, request).await == Some(StatusCode::ACCEPTED)
 }
 
 /// Sends a request, reads the whole response, and returns its status.
 pub async fn status(
-    connection: &mut SendRequest<Full<Bytes>>,
+    connection: &mut Connection,
     request: Request<Full<Bytes>>,
 ) -> Option<StatusCode> {
     connection.ready().await.ok()?;
@@ -207,7 +206,7 @@ pub async fn status(
     Some(head.status)
 }
 
-pub async fn connect(address: SocketAddr) -> std::io::Result<SendRequest<Full<Bytes>>> {
+pub async fn connect(address: SocketAddr) -> std::io::Result<Connection> {
     let stream = TcpStream::connect(address).await?;
     stream.set_nodelay(true)?;
     let (sender, connection) = handshake(TokioIo::new(stream))
@@ -223,7 +222,7 @@ pub async fn run(load: Load) -> std::io::Result<Latencies> {
     let pace = Pace {
         address: load.address,
         rate: load.rate,
-        lasts: load.lasts,
+        duration: load.duration,
         connections: load.connections,
         accepted: StatusCode::ACCEPTED,
     };
@@ -238,14 +237,14 @@ pub async fn send(pace: Pace, requests: Requests) -> std::io::Result<Latencies> 
         connections.push(connect(pace.address).await?);
     }
     // Growing this vector during a long run would look like a pause of the server.
-    let taken = Vec::with_capacity(usize::try_from(pace.total()).unwrap_or_default());
+    let samples = Vec::with_capacity(usize::try_from(pace.total()).unwrap_or_default());
     let schedule = Arc::new(Schedule {
         pace,
         requests,
         start: Instant::now(),
         due: Semaphore::new(0),
         next: AtomicU64::new(0),
-        taken: Mutex::new(taken),
+        samples: Mutex::new(samples),
         failed: AtomicUsize::new(0),
     });
     let pacer = Arc::clone(&schedule);
@@ -259,7 +258,7 @@ pub async fn send(pace: Pace, requests: Requests) -> std::io::Result<Latencies> 
     let _ = pacer.join();
     let mut sorted = std::mem::take(
         &mut *schedule
-            .taken
+            .samples
             .lock()
             .unwrap_or_else(PoisonError::into_inner),
     );

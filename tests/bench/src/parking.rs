@@ -1,12 +1,6 @@
 //! Benchmarks parking, which sets aside the events of an ordering key whose delivery keeps failing. Measures how one
 //! such key affects the other keys, and how long the commands take with 100,000 parked events.
 
-#![allow(
-    clippy::print_stdout,
-    clippy::print_stderr,
-    reason = "a program for people"
-)]
-
 use std::net::SocketAddr;
 use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex};
@@ -20,7 +14,7 @@ use tokio::task::{JoinSet, block_in_place};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::decision::{plugin, signature};
-use crate::queue::{Queue, Result, memory};
+use crate::queue::{Queue, Result};
 use crate::worker::Worker;
 
 const KEYS: u32 = 100;
@@ -54,7 +48,7 @@ fn command(program: &str, queue: &Queue, arguments: &str) -> Result<Duration> {
     }
 }
 
-async fn emptied(queue: &Queue) -> Result<()> {
+async fn until_drained(queue: &Queue) -> Result<()> {
     let wait = async {
         while queue.expect_empty().await.is_err() {
             sleep(Duration::from_millis(200)).await;
@@ -75,8 +69,8 @@ async fn send(to: SocketAddr, key: u32, start: Instant) -> Result<()> {
         sleep_until(due(start, number)).await;
         sender.ready().await?;
         match sender.send_request(request.body(body)?).await? {
-            answer if answer.status() == 202 => drop(answer.collect().await?),
-            answer => return Err(answer.status().to_string().into()),
+            response if response.status() == 202 => drop(response.collect().await?),
+            response => return Err(response.status().to_string().into()),
         }
     }
     Ok(())
@@ -94,7 +88,7 @@ async fn run(gateway: &str, program: &str, has_poison: bool) -> Result<Vec<(u32,
         Arc::new(Mutex::new(Vec::new())),
     );
     let (noted, repaired) = (Arc::clone(&effects), due(start, REPAIRED * RATE));
-    let judge = move |headers: &http::HeaderMap| {
+    let accepts = move |headers: &http::HeaderMap| {
         let number = String::from_utf8_lossy(headers["ce-id"].as_bytes())
             .parse()
             .expect("a number");
@@ -107,25 +101,21 @@ async fn run(gateway: &str, program: &str, has_poison: bool) -> Result<Vec<(u32,
         }
         !is_poison
     };
-    let _worker = Worker::start(program, &queue, Duration::ZERO, "", judge).await?;
+    let _worker = Worker::start(program, &queue, Duration::ZERO, "", accepts).await?;
     let senders: JoinSet<_> = (0..KEYS)
         .map(|key| send(queue.ingress, key, start))
         .collect();
     sleep_until(repaired).await;
     command(program, &queue, "replay --all")?;
-    senders
-        .join_all()
-        .await
-        .into_iter()
-        .collect::<Result<()>>()?;
-    emptied(&queue).await?;
+    crate::join_all(senders).await?;
+    until_drained(&queue).await?;
     let effects = effects.lock().expect("no panic").clone();
     for key in 0..KEYS {
-        let came = effects
+        let result = effects
             .iter()
             .map(|(number, _)| *number)
             .filter(|number| number % KEYS == key);
-        if !came.eq((key..RATE * SECONDS).step_by(KEYS as usize)) {
+        if !result.eq((key..RATE * SECONDS).step_by(KEYS as usize)) {
             return Err(
                 format!("the events of key {key} did not come once each and in order").into(),
             );
@@ -186,7 +176,7 @@ pub async fn large(gateway: &str, programs: &[&str]) -> Result<()> {
         eprintln!("parking {LARGE} events of {keys} keys: some minutes");
         let queue = Queue::start(gateway, LARGE, keys).await?;
         let worker = Worker::start(last, &queue, Duration::ZERO, "", |_| false).await?;
-        emptied(&queue).await?;
+        until_drained(&queue).await?;
         drop(worker);
         println!(
             "| `parked list`, {keys} keys | worker runs | was killed | is stopped | its MiB |\n|---|---|---|---|---|"
@@ -194,7 +184,7 @@ pub async fn large(gateway: &str, programs: &[&str]) -> Result<()> {
         for program in programs {
             let list = || command(program, &queue, "parked list");
             let worker = Worker::start(program, &queue, Duration::ZERO, "", |_| true).await?;
-            let (running, memory) = (list()?, memory(&worker.process)?);
+            let (running, memory) = (list()?, worker.program.memory()?);
             drop(worker);
             println!(
                 "| {program} | {running:.0?} | {:.1?} | {:.0?} | {memory} |",
@@ -214,7 +204,7 @@ pub async fn large(gateway: &str, programs: &[&str]) -> Result<()> {
             );
         }
         worker.called(LARGE).await?;
-        println!("\n{} MiB after that\n", memory(&worker.process)?);
+        println!("\n{} MiB after that\n", worker.program.memory()?);
     }
     Ok(())
 }

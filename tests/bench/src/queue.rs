@@ -4,14 +4,6 @@
 //! the medians. The deep queue is then drained. Each message has a 2 KiB body and its own message group, which is the
 //! most expensive case for the queue.
 
-#![allow(
-    clippy::print_stdout,
-    clippy::print_stderr,
-    reason = "a program for people"
-)]
-
-use std::io::{BufRead as _, BufReader};
-use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -25,33 +17,27 @@ use hookgate_process::clock::{Deadline, SharedClock, SystemClock};
 use tempfile::TempDir;
 use tokio::task::JoinSet;
 
-use crate::program::disk_use;
+use crate::decision::SECRET;
+use crate::program::{Program, disk_use};
 use crate::provider::{BODY_LENGTH, text};
 
 pub type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
-const TURN: u32 = 1_000;
-const TURNS: u32 = 15;
+const ROUND_EVENTS: u32 = 1_000;
+const ROUNDS: u32 = 15;
 const SENDERS: u32 = 256;
-pub const SECRET: &str = "a secret for the ladder only";
 const CONFIG: &str = "server.listen = '127.0.0.1:0'\nadmin.listen = '127.0.0.1:0'\nplugins.directory = '.'\n\
     queue.listen = { address = '127.0.0.1:0', access_keys.ladder = 'env:SECRET' }\n";
 
 /// A gateway whose embedded queue was filled before it started.
 pub struct Queue {
-    gateway: Child,
+    gateway: Program,
     sqs: Client,
     pub url: String,
     /// The address on which the gateway accepts webhooks.
     pub ingress: std::net::SocketAddr,
     pub directory: TempDir,
     start: Duration,
-}
-
-impl Drop for Queue {
-    fn drop(&mut self) {
-        let _ = self.gateway.kill().and_then(|()| self.gateway.wait());
-    }
 }
 
 pub fn message(number: u32, keys: u32) -> Message {
@@ -74,16 +60,6 @@ pub fn message(number: u32, keys: u32) -> Message {
     }
 }
 
-/// Returns the anonymous (not file-backed) resident memory of a process, in MiB.
-pub fn memory(process: &Child) -> Result<u64> {
-    let status = std::fs::read_to_string(format!("/proc/{}/status", process.id()))?;
-    let mut words = status
-        .split_whitespace()
-        .skip_while(|word| *word != "RssAnon:");
-    let memory: u64 = words.nth(1).ok_or("no RssAnon")?.parse()?;
-    Ok(memory >> 10)
-}
-
 pub async fn filled(depth: u32, keys: u32) -> Result<TempDir> {
     let (directory, clock): (_, SharedClock) = (tempfile::tempdir()?, Arc::new(SystemClock));
     let lease = Deadline::start(&clock, Duration::from_hours(1));
@@ -102,11 +78,7 @@ pub async fn filled(depth: u32, keys: u32) -> Result<TempDir> {
             Ok(())
         });
     }
-    senders
-        .join_all()
-        .await
-        .into_iter()
-        .collect::<Result<()>>()?;
+    crate::join_all(senders).await?;
     Ok(directory)
 }
 
@@ -120,24 +92,16 @@ impl Queue {
         let config = directory.path().join("hookgate.toml");
         std::fs::write(&config, format!("{CONFIG}{more}"))?;
         let began = Instant::now();
-        let mut gateway = Command::new(program)
-            .args(["serve", "--config"])
-            .arg(config)
-            .envs([("SECRET", SECRET), ("RUST_LOG", "error")])
-            .stdout(Stdio::piped())
-            .spawn()?;
-        let mut ready = String::new();
-        BufReader::new(gateway.stdout.as_mut().ok_or("no output")?).read_line(&mut ready)?;
+        let gateway = Program::spawn(&mut Program::command(program, "serve", &config))?;
         let start = began.elapsed();
-        let (_, endpoint) = ready
-            .trim()
-            .split_once(" queue ")
-            .ok_or("the gateway did not start")?;
-        let ingress = ready.split([' ', '/']).find_map(|word| word.parse().ok());
+        let [ingress, _, listener] = gateway.addresses[..] else {
+            return Err("the gateway has no queue listener".into());
+        };
+        let endpoint = format!("http://{listener}");
         let config = Config::builder()
             .behavior_version(BehaviorVersion::latest())
             .region(Region::new("us-east-1"))
-            .endpoint_url(endpoint)
+            .endpoint_url(&endpoint)
             .credentials_provider(Credentials::new("ladder", SECRET, None, None, "ladder"))
             .http_client(aws_smithy_http_client::Builder::new().build_http());
         let sqs = Client::from_conf(config.build());
@@ -145,7 +109,7 @@ impl Queue {
             gateway,
             sqs,
             url: format!("{endpoint}/000000000000/events.fifo"),
-            ingress: ingress.ok_or("no address for deliveries")?,
+            ingress,
             directory,
             start,
         })
@@ -163,22 +127,22 @@ impl Queue {
                 Ok(())
             });
         }
-        all.join_all().await.into_iter().collect::<Result<()>>()?;
+        crate::join_all(all).await?;
         Ok(began.elapsed())
     }
 
     /// Returns an error unless every message has been deleted.
     pub async fn expect_empty(&self) -> Result<()> {
-        let asked = self.sqs.get_queue_attributes().queue_url(&self.url);
+        let request = self.sqs.get_queue_attributes().queue_url(&self.url);
         let names = [
             "ApproximateNumberOfMessages",
             "ApproximateNumberOfMessagesNotVisible",
         ];
-        let told = asked
+        let reported = request
             .set_attribute_names(Some(names.map(Into::into).into()))
             .send()
             .await?;
-        match told.attributes.ok_or("no attributes")? {
+        match reported.attributes.ok_or("no attributes")? {
             counts if counts.values().all(|count| count == "0") => Ok(()),
             counts => Err(format!("messages are left: {counts:?}").into()),
         }
@@ -189,7 +153,7 @@ impl Queue {
         Ok(format!(
             "{} MiB on disk, {} MiB in memory",
             disk_use(&self.directory.path().join("data")) >> 20,
-            memory(&self.gateway)?
+            self.gateway.memory()?
         ))
     }
 }
@@ -214,26 +178,28 @@ async fn consume_ten(sqs: &Client) -> Result<()> {
 #[tokio::main]
 pub async fn measure(program: &str, depth: u32) -> Result<()> {
     eprintln!("filling a queue with {depth} messages");
-    let deep = Queue::start(program, depth + 2 * TURNS * TURN, u32::MAX).await?;
+    let deep = Queue::start(program, depth + 2 * ROUNDS * ROUND_EVENTS, u32::MAX).await?;
     println!(
         "{depth} messages: a start of {:.1?}, {}\n",
         deep.start,
         deep.sizes()?
     );
-    println!("| clients | messages/s from {TURN} | from {depth} | ratio |\n|---|---|---|---|");
+    println!(
+        "| clients | messages/s from {ROUND_EVENTS} | from {depth} | ratio |\n|---|---|---|---|"
+    );
     for clients in [1, 8] {
         let (mut of_shallow, mut of_deep) = (Vec::new(), Vec::new());
-        for _ in 0..TURNS {
+        for _ in 0..ROUNDS {
             of_shallow.push(
-                Queue::start(program, TURN, TURN)
+                Queue::start(program, ROUND_EVENTS, ROUND_EVENTS)
                     .await?
-                    .consume(TURN, clients)
+                    .consume(ROUND_EVENTS, clients)
                     .await?,
             );
-            of_deep.push(deep.consume(TURN, clients).await?);
+            of_deep.push(deep.consume(ROUND_EVENTS, clients).await?);
         }
-        let [shallow, deep] =
-            [of_shallow, of_deep].map(|times| f64::from(TURN) / crate::median(times).as_secs_f64());
+        let [shallow, deep] = [of_shallow, of_deep]
+            .map(|times| f64::from(ROUND_EVENTS) / crate::median(times).as_secs_f64());
         println!(
             "| {clients} | {shallow:.0} | {deep:.0} | {:.2} |",
             deep / shallow

@@ -1,16 +1,8 @@
 //! Benchmarks the worker on the embedded queue: its throughput compared with a plain AWS SDK loop, and its memory use
 //! with a slow destination.
 
-#![allow(
-    clippy::print_stdout,
-    clippy::print_stderr,
-    reason = "a program for people"
-)]
-
 use std::convert::Infallible;
-use std::io::{BufRead as _, BufReader};
-use std::net::SocketAddr;
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -25,49 +17,44 @@ use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
-use crate::queue::{Queue, Result, SECRET, memory};
+use crate::decision::SECRET;
+use crate::program::Program;
+use crate::queue::{Queue, Result};
 
-const TURN: u32 = 10_000;
-const TURNS: u32 = 7;
+const ROUND_EVENTS: u32 = 10_000;
+const ROUNDS: u32 = 7;
 
 /// A worker process, with a destination that runs in the benchmark process.
 pub struct Worker {
-    pub process: Child,
-    admin: SocketAddr,
+    pub program: Program,
     /// Gains one permit for each request that the destination receives.
     calls: Arc<Semaphore>,
 }
 
-impl Drop for Worker {
-    fn drop(&mut self) {
-        let _ = self.process.kill().and_then(|()| self.process.wait());
-    }
-}
-
 /// A function that decides from the request headers whether the destination accepts an event.
-pub trait Judge: Fn(&http::HeaderMap) -> bool + Clone + Send + 'static {}
-impl<F: Fn(&http::HeaderMap) -> bool + Clone + Send + 'static> Judge for F {}
+pub trait AcceptRule: Fn(&http::HeaderMap) -> bool + Clone + Send + 'static {}
+impl<F: Fn(&http::HeaderMap) -> bool + Clone + Send + 'static> AcceptRule for F {}
 
 pub async fn destination(
     listener: TcpListener,
     calls: Arc<Semaphore>,
-    takes: Duration,
-    judge: impl Judge,
+    latency: Duration,
+    accepts: impl AcceptRule,
 ) {
     while let Ok((stream, _)) = listener.accept().await {
-        let (calls, judge) = (Arc::clone(&calls), judge.clone());
+        let (calls, accepts) = (Arc::clone(&calls), accepts.clone());
         let service = service_fn(move |request: http::Request<hyper::body::Incoming>| {
-            let (calls, mut answer) = (Arc::clone(&calls), http::Response::new(String::new()));
-            if !judge(request.headers()) {
-                *answer.status_mut() = http::StatusCode::UNPROCESSABLE_ENTITY;
+            let (calls, mut response) = (Arc::clone(&calls), http::Response::new(String::new()));
+            if !accepts(request.headers()) {
+                *response.status_mut() = http::StatusCode::UNPROCESSABLE_ENTITY;
             }
             async move {
                 let _ = request.collect().await;
-                if !takes.is_zero() {
-                    sleep(takes).await;
+                if !latency.is_zero() {
+                    sleep(latency).await;
                 }
                 calls.add_permits(1);
-                Ok::<_, Infallible>(answer)
+                Ok::<_, Infallible>(response)
             }
         });
         tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(stream), service));
@@ -78,16 +65,16 @@ impl Worker {
     pub async fn start(
         program: &str,
         queue: &Queue,
-        takes: Duration,
+        latency: Duration,
         more: &str,
-        judge: impl Judge,
+        accepts: impl AcceptRule,
     ) -> Result<Self> {
         let (listener, calls) = (
             TcpListener::bind("127.0.0.1:0").await?,
             Arc::new(Semaphore::new(0)),
         );
         let to = listener.local_addr()?;
-        tokio::spawn(destination(listener, Arc::clone(&calls), takes, judge));
+        tokio::spawn(destination(listener, Arc::clone(&calls), latency, accepts));
         let more = format!(
             "destinations.a.url = 'http://{to}'\ndestinations.a.allow_private = true\n\
              destinations.a.secrets = ['env:SECRET']\n{more}"
@@ -110,15 +97,8 @@ impl Worker {
             ("SECRET", SECRET),
             ("HOOKGATE_LOG", "error,hookgate_consumer::work=off"),
         ]);
-        let (mut process, mut ready) = (command.stdout(Stdio::piped()).spawn()?, String::new());
-        BufReader::new(process.stdout.as_mut().ok_or("no output")?).read_line(&mut ready)?;
-        let admin = ready
-            .trim()
-            .trim_start_matches("ready: admin http://")
-            .parse()?;
         Ok(Self {
-            process,
-            admin,
+            program: Program::spawn(&mut command)?,
             calls: Arc::new(Semaphore::new(0)),
         })
     }
@@ -131,7 +111,7 @@ impl Worker {
     }
 
     pub async fn metric(&self, name: &str) -> Result<u32> {
-        let (_, page) = hookgate::http::client::get(self.admin, "/metrics").await?;
+        let (_, page) = hookgate::http::client::get(self.program.addresses[0], "/metrics").await?;
         let name = format!("hookgate_worker_{name} ");
         let value = str::from_utf8(&page)?
             .lines()
@@ -149,7 +129,7 @@ impl Worker {
 
 /// A method of draining a queue that the benchmark measures.
 #[derive(Debug, Clone, Copy)]
-enum Way<'a> {
+enum Method<'a> {
     /// This many SDK clients, each of which receives 10 messages and deletes them in one call.
     Loop(u32),
     /// The consumer library with a handler that does nothing.
@@ -158,10 +138,10 @@ enum Way<'a> {
     Program(&'a str),
 }
 
-impl Way<'_> {
+impl Method<'_> {
     async fn empty(self, queue: &Queue) -> Result<Duration> {
         match self {
-            Self::Loop(clients) => queue.consume(TURN, clients).await,
+            Self::Loop(clients) => queue.consume(ROUND_EVENTS, clients).await,
             Self::Library => {
                 let mut consumer = Consumer::new(&queue.url);
                 consumer.key = Some(AccessKey {
@@ -170,7 +150,7 @@ impl Way<'_> {
                 });
                 consumer.parking = ParkingSettings::File(queue.directory.path().join("parking"));
                 let (calls, began) = (Arc::new(Semaphore::new(0)), Instant::now());
-                let all = Arc::clone(&calls).acquire_many_owned(TURN);
+                let all = Arc::clone(&calls).acquire_many_owned(ROUND_EVENTS);
                 let handler = move |_| {
                     calls.add_permits(1);
                     async { Ok(()) }
@@ -185,7 +165,7 @@ impl Way<'_> {
                     Worker::start(program, queue, Duration::ZERO, "", |_| true).await?,
                     Instant::now(),
                 );
-                worker.called(TURN).await?;
+                worker.called(ROUND_EVENTS).await?;
                 worker.idle().await?;
                 Ok(began.elapsed())
             }
@@ -196,22 +176,22 @@ impl Way<'_> {
 /// Drains a new queue with each method in alternating rounds, and prints the medians.
 #[tokio::main]
 pub async fn speed(gateway: &str, workers: &[&str]) -> Result<()> {
-    let mut ways = vec![Way::Loop(1), Way::Loop(8), Way::Library];
-    ways.extend(workers.iter().copied().map(Way::Program));
+    let mut ways = vec![Method::Loop(1), Method::Loop(8), Method::Library];
+    ways.extend(workers.iter().copied().map(Method::Program));
     println!("| keys | way | events/s | of Loop(1) | of Loop(8) |\n|---|---|---|---|---|");
-    for keys in [TURN, 100] {
+    for keys in [ROUND_EVENTS, 100] {
         let mut times = vec![Vec::new(); ways.len()];
-        for turn in 1..=TURNS {
-            eprintln!("turn {turn} of {TURNS}");
+        for turn in 1..=ROUNDS {
+            eprintln!("turn {turn} of {ROUNDS}");
             for (way, times) in ways.iter().zip(&mut times) {
-                let queue = Queue::start(gateway, TURN, keys).await?;
+                let queue = Queue::start(gateway, ROUND_EVENTS, keys).await?;
                 times.push(way.empty(&queue).await?);
                 queue.expect_empty().await?;
             }
         }
         let rates = times
             .into_iter()
-            .map(|times| f64::from(TURN) / crate::median(times).as_secs_f64());
+            .map(|times| f64::from(ROUND_EVENTS) / crate::median(times).as_secs_f64());
         let rates: Vec<_> = rates.collect();
         for (way, rate) in ways.iter().zip(&rates) {
             println!(
@@ -234,14 +214,14 @@ pub async fn backlog(gateway: &str, program: &str, depth: u32) -> Result<()> {
     println!("| effects | MiB | held | receipts lost |\n|---|---|---|---|");
     for tenth in 1..=10 {
         worker.called(depth / 10).await?;
-        let (held, lost) = (
+        let (in_flight, lost) = (
             worker.metric("in_flight").await?,
             worker.metric("receipts_lost_total").await?,
         );
         println!(
-            "| {} | {} | {held} | {lost} |",
+            "| {} | {} | {in_flight} | {lost} |",
             depth / 10 * tenth,
-            memory(&worker.process)?
+            worker.program.memory()?
         );
     }
     worker.idle().await?;

@@ -6,14 +6,17 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
-use hookgate::http::client;
+use hookgate_tests::assert::assert_contains;
+use hookgate_tests::cli;
+use hookgate_tests::files;
 use hookgate_tests::gateway::{self, Gateway, provider_id};
 use hookgate_tests::http_server::MockServer;
-use hookgate_tests::provider::{Answer, Connection};
+use hookgate_tests::poll::until;
+use hookgate_tests::provider::Response;
+use hookgate_tests::site::Site;
 use serde_json::Value;
-use tempfile::TempDir;
 
-use crate::world::{self, until};
+use crate::setup;
 
 const SECRET: &str = "the secret of the backup tests";
 const TOKEN: &str = "0123456789abcdef0123456789abcdef";
@@ -22,7 +25,7 @@ const ENVIRONMENT: [(&str, &str); 2] = [("ORDERS_SECRET", SECRET), ("ADMIN_TOKEN
 /// A gateway's directory and its destination. The destination rejects the events of the customer `poison`, never
 /// responds to those of `held`, and accepts all others.
 struct Machine {
-    directory: TempDir,
+    site: Site,
     application: MockServer,
 }
 
@@ -38,41 +41,32 @@ impl Machine {
             }
         });
         let application = application.await.expect("a destination");
-        let head = world::head().replace(
+        let head = setup::head().replace(
             "[admin]\nlisten = \"127.0.0.1:0\"\n",
-            &format!("[admin]\nlisten = \"127.0.0.1:{}\"\n{admin}", world::port()),
+            &format!("[admin]\nlisten = \"127.0.0.1:{}\"\n{admin}", setup::port()),
         );
         let config = format!(
             "{head}{}\n[tenants.acme.destinations.app]\nurl = \"http://{}/\"\nallow_private = true\n\n\
              [[tenants.acme.routes]]\nto = [\"app\"]\n",
-            world::orders("acme", "orders", "ORDERS_SECRET"),
+            setup::orders("acme", "orders", "ORDERS_SECRET"),
             application.address
         );
-        let directory = world::directory();
-        world::configure(directory.path(), &config).expect("a configuration");
+
+        let directory = setup::configured(&config);
         Self {
-            directory,
+            site: Site::for_gateway(directory, &ENVIRONMENT),
             application,
         }
     }
 
     fn path(&self, name: &str) -> PathBuf {
-        self.directory.path().join(name)
-    }
-
-    async fn start(&self) -> Gateway {
-        let started = Gateway::start(self.directory.path(), &ENVIRONMENT).await;
-        started.unwrap_or_else(|error| panic!("no start: {error}"))
+        self.site.path().join(name)
     }
 
     /// Runs `hookgate backup`, checks its exit code and returns its output.
     async fn backup(&self, arguments: &[&str], code: i32) -> String {
-        let mut command = gateway::command(self.directory.path());
-        command.arg("backup").args(arguments).envs(ENVIRONMENT);
-        let output = command.output().await.expect("the command runs");
-        let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-        assert_eq!(output.status.code(), Some(code), "{text}");
-        text
+        let mut command = self.site.command("backup");
+        cli::expect(command.args(arguments), code).await.text()
     }
 
     /// Moves the stores of the backup in `copy` to a new machine, and starts a gateway there.
@@ -83,40 +77,28 @@ impl Machine {
         }
         let left = fs::read_dir(self.path("copy")).expect("the backup");
         assert_eq!(left.count(), 1, "only the digests are left");
-        let gateway = machine.start().await;
+        let gateway = machine.site.serve().await;
         (machine, gateway)
     }
 
     /// Returns the contents of all files of both stores.
     fn files(&self) -> BTreeMap<PathBuf, Vec<u8>> {
-        let mut files = BTreeMap::new();
-        let mut directories = vec![self.path("data"), self.path("parking")];
-        while let Some(directory) = directories.pop() {
-            for entry in fs::read_dir(directory).expect("a directory") {
-                let path = entry.expect("an entry").path();
-                if path.is_dir() {
-                    directories.push(path);
-                } else {
-                    files.insert(path.clone(), fs::read(path).expect("a file"));
-                }
-            }
-        }
-        files
+        let mut contents = files::contents(&self.path("data"));
+        contents.extend(files::contents(&self.path("parking")));
+        contents
     }
 }
 
-async fn send(gateway: &Gateway, id: &str, customer: &str) -> Answer {
-    let signed = world::order("acme/orders", SECRET, id, customer, &"x".repeat(4000));
-    let answer = Connection::to(gateway.ingress).deliver(&signed).await;
-    let answer = answer.expect("a response");
-    assert!(answer.is_promise(), "{answer:?}");
-    answer
+async fn send(gateway: &Gateway, id: &str, customer: &str) -> Response {
+    let signed = setup::order("acme/orders", SECRET, id, customer, &"x".repeat(4000));
+    let response = gateway.send(&signed).await;
+    assert!(response.is_success(), "{response:?}");
+    response
 }
 
 async fn until_two_are_parked(gateway: &Gateway) {
     until("two events are parked", async || {
-        let response = client::get(gateway.admin, "/status").await;
-        let status: Value = serde_json::from_slice(&response.expect("a status").1).expect("JSON");
+        let status = gateway.json("/status").await;
         status["worker"]["parked"]["events"] == 2
     })
     .await;
@@ -130,7 +112,7 @@ async fn park_two(gateway: &Gateway) {
 }
 
 async fn queued(gateway: &Gateway) -> BTreeSet<String> {
-    let events = gateway.events().await.expect("the queue is readable");
+    let events = gateway.queued().await;
     let ids = events.iter().map(|event| provider_id(&event["attributes"]));
     ids.collect()
 }
@@ -142,7 +124,7 @@ fn mode(path: &Path) -> u32 {
 #[tokio::test]
 async fn a_backup_under_load_has_every_undelivered_event_and_every_claim() {
     let machine = Machine::new("").await;
-    let gateway = machine.start().await;
+    let gateway = machine.site.serve().await;
     park_two(&gateway).await;
     let (accepted, is_done) = (RefCell::new(Vec::new()), Cell::new(false));
     let load = async |customer: &'static str| {
@@ -168,10 +150,7 @@ async fn a_backup_under_load_has_every_undelivered_event_and_every_claim() {
     };
     let ((before, output), (), (), ()) =
         tokio::join!(backup, load("held"), load("anna"), load("ben"));
-    assert!(
-        output.contains("2 waiting or parked events, 1 key"),
-        "{output}"
-    );
+    assert_contains(&output, "2 waiting or parked events, 1 key");
     assert_eq!(mode(&machine.path("copy")), 0o700);
     let sent = gateway.metric("hookgate_backups_total{result=\"sent\"}");
     assert_eq!(sent.await.expect("a metric"), 1);
@@ -189,9 +168,9 @@ async fn a_backup_under_load_has_every_undelivered_event_and_every_claim() {
 #[tokio::test]
 async fn a_stopped_gateway_is_backed_up_without_changing_its_files() {
     let machine = Machine::new("").await;
-    let gateway = machine.start().await;
+    let gateway = machine.site.serve().await;
     park_two(&gateway).await;
-    assert!(gateway.terminate().await.expect("an exit").success());
+    gateway.stop().await;
     let before = machine.files();
     machine.backup(&["copy"], 0).await;
     assert!(machine.files().eq(&before), "the files have changed");
@@ -203,7 +182,7 @@ async fn a_stopped_gateway_is_backed_up_without_changing_its_files() {
 #[tokio::test]
 async fn a_killed_gateway_is_backed_up_without_changing_its_files() {
     let machine = Machine::new("").await;
-    let gateway = machine.start().await;
+    let gateway = machine.site.serve().await;
     park_two(&gateway).await;
     send(&gateway, "held-1", "held").await;
     gateway.kill().await.expect("an exit");
@@ -221,16 +200,16 @@ async fn a_directory_that_is_not_empty_is_rejected_and_left_as_it_is() {
     fs::create_dir(machine.path("copy")).expect("a directory");
     fs::write(machine.path("copy/notes"), "mine").expect("a file");
     let output = machine.backup(&["copy"], 1).await;
-    assert!(output.contains("copy is not empty"), "{output}");
+    assert_contains(&output, "copy is not empty");
     let entries = fs::read_dir(machine.path("copy")).expect("the directory");
     assert_eq!(entries.count(), 1);
 }
 
 #[tokio::test]
-async fn without_embedded_data_the_command_says_so_and_creates_nothing() {
+async fn without_embedded_data_the_command_explains_and_creates_nothing() {
     let machine = Machine::new("").await;
     let output = machine.backup(&["copy"], 1).await;
-    assert!(output.contains("there is no embedded data"), "{output}");
+    assert_contains(&output, "there is no embedded data");
     for name in ["copy", "data", "parking"] {
         assert!(!machine.path(name).exists(), "{name}");
     }
@@ -239,10 +218,10 @@ async fn without_embedded_data_the_command_says_so_and_creates_nothing() {
 #[tokio::test]
 async fn a_backup_needs_the_admin_token() {
     let machine = Machine::new("token = \"env:ADMIN_TOKEN\"\n").await;
-    let gateway = machine.start().await;
+    let gateway = machine.site.serve().await;
     let admin = gateway.admin.to_string();
     let output = machine.backup(&["copy", "--admin", &admin], 1).await;
-    assert!(output.contains("401"), "{output}");
+    assert_contains(&output, "401");
     assert!(!machine.path("copy").exists());
     let token = "--admin-token=env:ADMIN_TOKEN";
     machine.backup(&["copy", "--admin", &admin, token], 0).await;
@@ -250,33 +229,32 @@ async fn a_backup_needs_the_admin_token() {
 }
 
 #[tokio::test]
-async fn a_parking_file_that_another_process_holds_is_never_left_out() {
+async fn a_parking_file_locked_by_another_process_is_never_skipped() {
     let machine = Machine::new("").await;
-    let stopped = machine.start().await.terminate().await;
+    let stopped = machine.site.serve().await.terminate().await;
     assert!(stopped.expect("an exit").success());
-    let mut command = gateway::command(machine.directory.path());
+    let mut command = gateway::command(machine.site.path());
     command
         .args(["serve", "--role", "gateway"])
         .envs(ENVIRONMENT);
-    let gateway = Gateway::spawn(command, machine.directory.path()).await;
-    let gateway = gateway.expect("a gateway");
+    let gateway = Gateway::launch(command, machine.site.path()).await;
     let output = machine.backup(&["unlocked"], 0).await;
-    assert!(output.contains("0 waiting or parked events"), "{output}");
+    assert_contains(&output, "0 waiting or parked events");
 
-    let _held = redb::Database::open(machine.path("parking/parking.redb")).expect("the file");
+    let _guard = redb::Database::open(machine.path("parking/parking.redb")).expect("the file");
     let output = machine.backup(&["copy"], 1).await;
-    assert!(output.contains("is open in another process"), "{output}");
+    assert_contains(&output, "is open in another process");
     until("the abandoned backup has ended", async || {
-        let mut ended = 0;
+        let mut exit = 0;
         for result in ["sent", "failed"] {
             let name = format!("hookgate_backups_total{{result=\"{result}\"}}");
-            ended += gateway.metric(&name).await.unwrap_or(0);
+            exit += gateway.metric(&name).await.unwrap_or(0);
         }
-        ended == 2
+        exit == 2
     })
     .await;
     let admin = gateway.admin.to_string();
     let output = machine.backup(&["copy", "--admin", &admin], 1).await;
-    assert!(output.contains("would be incomplete"), "{output}");
+    assert_contains(&output, "would be incomplete");
     assert!(!machine.path("copy").exists());
 }

@@ -1,18 +1,15 @@
 //! Tests the developer commands against a running gateway: `listen`, `record`, `replay`, and `plugin test` on recorded
 //! requests.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "what helps a test fails as loudly as the test"
-)]
-
 use std::fs;
 use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::Stdio;
 
+use hookgate_tests::files;
 use hookgate_tests::gateway::{self, Gateway};
+use hookgate_tests::poll::{DEADLINE, until};
 use hookgate_tests::provider::{Connection, Signed};
 use hookgate_tests::worker::{Destination, Worker};
 use hookgate_tests::{raw, sign};
@@ -22,7 +19,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::process::{Child, ChildStdout};
 use tokio::time::timeout;
 
-use crate::world::{self, DEADLINE, port};
+use crate::setup::{self, port};
 
 const SECRET: &str = "a secret that no recording holds";
 
@@ -80,19 +77,18 @@ pub async fn record(directory: &Path, more: &str) -> (Running, SocketAddr) {
 }
 
 /// Runs a command and returns its exit code and its combined standard output and standard error.
-pub async fn said(directory: &Path, line: &str) -> (i32, String) {
+pub async fn run_cli(directory: &Path, line: &str) -> (i32, String) {
     let mut command = gateway::command(directory);
     let output = timeout(DEADLINE, command.args(line.split(' ')).output()).await;
     let output = output.expect("it ends").unwrap();
-    let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-    assert!(!said.contains(SECRET), "{said}");
-    (output.status.code().unwrap(), said)
+    let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    assert!(!printed.contains(SECRET), "{printed}");
+    (output.status.code().unwrap(), printed)
 }
 
 /// Creates a directory whose configuration has fixed ports, so that they stay the same across restarts.
 fn folder() -> TempDir {
-    let directory = world::directory();
-    let mut head = world::head().replace("[admin]", "max_body = \"4KiB\"\n[admin]");
+    let mut head = setup::head().replace("[admin]", "max_body = \"4KiB\"\n[admin]");
     for _ in 0..2 {
         head = head.replacen(":0\"", &format!(":{}\"", port()), 1);
     }
@@ -100,13 +96,9 @@ fn folder() -> TempDir {
         "[queue.listen]\naddress = \"127.0.0.1:{}\"\naccess_keys.worker = \"file:secret.key\"\n",
         port()
     );
-    world::configure(directory.path(), &(head + &queue + SOURCES)).unwrap();
+    let directory = setup::configured(&(head + &queue + SOURCES));
     fs::write(directory.path().join("secret.key"), SECRET).unwrap();
     directory
-}
-
-async fn serve(directory: &Path) -> Gateway {
-    Gateway::start(directory, &[]).await.unwrap()
 }
 
 fn push(id: &str) -> Signed {
@@ -134,22 +126,14 @@ fn binary() -> Signed {
 }
 
 async fn status(to: SocketAddr, signed: &Signed) -> u16 {
-    Connection::to(to).deliver(signed).await.unwrap().status
-}
-
-fn names(directory: &Path) -> Vec<String> {
-    let entries = directory.read_dir().unwrap();
-    let names = entries.map(|it| it.unwrap().file_name().display().to_string());
-    let mut names: Vec<_> = names.collect();
-    names.sort();
-    names
+    Connection::to(to).send(signed).await.status
 }
 
 #[tokio::test]
 async fn listen_posts_a_sources_new_events_as_the_worker_does_and_leaves_them_in_the_queue() {
     let (directory, application) = (folder(), Destination::default());
     let (here, at) = (directory.path(), application.listen().await.unwrap());
-    let gateway = serve(here).await;
+    let gateway = Gateway::serve(here, &[]).await;
     assert_eq!(status(gateway.ingress, &charge("evt_0", 0)).await, 202);
     let to = format!("http://localhost:{}/hooks", at.port());
     let (mut listen, _) =
@@ -172,7 +156,7 @@ async fn listen_posts_a_sources_new_events_as_the_worker_does_and_leaves_them_in
     assert_eq!(listen.line().await, "  -> 200 OK");
     let by_listen = application.latest().unwrap();
     assert_eq!((application.calls(), &by_listen.1), (1, &binary().body));
-    assert_eq!(gateway.events().await.unwrap().len(), 3);
+    assert_eq!(gateway.queued().await.len(), 3);
     drop(listen);
 
     let other = Destination::default();
@@ -185,7 +169,7 @@ async fn listen_posts_a_sources_new_events_as_the_worker_does_and_leaves_them_in
     );
     fs::write(here.join("worker.toml"), route).unwrap();
     let _worker = Worker::start(here, &[]).await.unwrap();
-    world::until("the worker has posted it", || async { other.calls() == 1 }).await;
+    until("the worker has posted it", || async { other.calls() == 1 }).await;
     let (mut by_worker, mut by_listen) = (other.latest().unwrap().0, by_listen.0);
     for own in ["host", "user-agent"] {
         by_worker.remove(own);
@@ -196,9 +180,9 @@ async fn listen_posts_a_sources_new_events_as_the_worker_does_and_leaves_them_in
 }
 
 #[tokio::test]
-async fn listen_waits_for_a_stopped_application_and_goes_on_after_a_refusal() {
+async fn listen_waits_for_a_stopped_application_and_continues_after_a_rejection() {
     let (directory, application, later) = (folder(), Destination::default(), port());
-    let gateway = serve(directory.path()).await;
+    let gateway = Gateway::serve(directory.path(), &[]).await;
     for id in ["evt_1", "evt_2"] {
         assert_eq!(status(gateway.ingress, &charge(id, 0)).await, 202);
     }
@@ -209,7 +193,7 @@ async fn listen_waits_for_a_stopped_application_and_goes_on_after_a_refusal() {
         format!("  cannot connect to http://127.0.0.1:{later}: waiting for the application");
     assert_eq!(listen.line().await, waits);
 
-    application.object(|body| {
+    application.reject_if(|body| {
         body.starts_with(br#"{"id":"evt_1""#)
             .then_some("no\nsuch charge")
     });
@@ -221,8 +205,8 @@ async fn listen_waits_for_a_stopped_application_and_goes_on_after_a_refusal() {
             tokio::spawn(async move { tokio::io::copy_bidirectional(&mut from, &mut to).await });
         }
     });
-    let refused = "  -> 422 Unprocessable Entity no\\u000asuch charge; `--after 0` sends it again";
-    assert_eq!(listen.line().await, refused);
+    let rejected = "  -> 422 Unprocessable Entity no\\u000asuch charge; `--after 0` sends it again";
+    assert_eq!(listen.line().await, rejected);
     assert!(listen.line().await.starts_with("2  acme/stripe  "));
     assert_eq!(listen.line().await, "  -> 200 OK");
     assert_eq!(application.effects(), ["/acme/stripe evt_2"]);
@@ -232,7 +216,7 @@ async fn listen_waits_for_a_stopped_application_and_goes_on_after_a_refusal() {
 async fn listen_follows_a_gateway_over_restarts_with_its_data_and_without() {
     let directory = folder();
     let here = directory.path();
-    let mut gateway = serve(here).await;
+    let mut gateway = Gateway::serve(here, &[]).await;
     let (mut listen, _) = Running::start(here, "listen").await;
     for (id, sequence, is_wiped) in [
         ("a", 1, false),
@@ -256,29 +240,29 @@ async fn listen_follows_a_gateway_over_restarts_with_its_data_and_without() {
         if is_wiped {
             fs::remove_dir_all(here.join("data")).unwrap();
         }
-        gateway = serve(here).await;
+        gateway = Gateway::serve(here, &[]).await;
         assert_eq!(listen.line().await, "the gateway is reachable again");
     }
     let Running { mut child, lines } = listen;
     drop(lines);
     assert_eq!(status(gateway.ingress, &charge("e", 0)).await, 202);
-    let ended = timeout(DEADLINE, child.wait()).await.unwrap().unwrap();
-    assert!(ended.success(), "it ends once nobody reads");
+    let exit = timeout(DEADLINE, child.wait()).await.unwrap().unwrap();
+    assert!(exit.success(), "it ends once nobody reads");
 }
 
 /// Restarts the gateway with an empty data directory, and delivers one event with the id `restarted`.
 async fn wiped(gateway: Gateway, directory: &Path) -> Gateway {
     gateway.terminate().await.unwrap();
     fs::remove_dir_all(directory.join("data")).unwrap();
-    let gateway = serve(directory).await;
+    let gateway = Gateway::serve(directory, &[]).await;
     assert_eq!(status(gateway.ingress, &charge("restarted", 0)).await, 202);
     gateway
 }
 
 #[tokio::test]
-async fn listen_shows_new_data_that_came_while_it_waited_for_the_application() {
+async fn listen_shows_new_data_that_arrived_while_it_waited_for_the_application() {
     let directory = folder();
-    let gateway = serve(directory.path()).await;
+    let gateway = Gateway::serve(directory.path(), &[]).await;
     let application = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let line = format!("listen --to http://{}", application.local_addr().unwrap());
     let (mut listen, _) = Running::start(directory.path(), &line).await;
@@ -296,11 +280,11 @@ async fn listen_shows_new_data_that_came_while_it_waited_for_the_application() {
 }
 
 #[tokio::test]
-async fn tail_shows_new_data_that_came_while_it_waited_for_its_reader() {
+async fn tail_shows_new_data_that_arrived_while_it_waited_for_its_reader() {
     // These events fit in one page of results, but their output exceeds a pipe's buffer.
     const EVENTS: usize = 40;
     let directory = folder();
-    let gateway = serve(directory.path()).await;
+    let gateway = Gateway::serve(directory.path(), &[]).await;
     for number in 0..EVENTS {
         let body = format!(r#"{{"note":"{number:04000}"}}"#);
         let large = sign::github("acme/github", SECRET, &number.to_string(), &body);
@@ -316,21 +300,21 @@ async fn tail_shows_new_data_that_came_while_it_waited_for_its_reader() {
 }
 
 #[tokio::test]
-async fn what_is_recorded_passes_plugin_test_and_is_replayed_byte_for_byte() {
+async fn a_recording_passes_plugin_test_and_is_replayed_byte_for_byte() {
     let directory = folder();
     let here = directory.path();
-    let gateway = serve(here).await;
+    let gateway = Gateway::serve(here, &[]).await;
     let (mut recorder, at) = record(here, "").await;
     let mut by_token = Signed::post("acme/token", &[], "{}");
     by_token.target = format!("/in/acme/token/more?key={}", SECRET.replace(' ', "%20"));
     let forged = sign::github("acme/github", "another secret", "forged", "{}");
-    for (signed, answer, file) in [
+    for (signed, response, file) in [
         (binary(), 202, "000001-acme.github.json"),
         (forged, 401, "000002-acme.github.json"),
         (charge("evt_1", 1800), 202, "000003-acme.stripe.json"),
         (by_token, 202, "000004-acme.token.json"),
     ] {
-        assert_eq!(status(at, &signed).await, answer);
+        assert_eq!(status(at, &signed).await, response);
         let (line, path) = (recorder.line().await, here.join("deliveries").join(file));
         assert!(line.ends_with(file) && !line.contains("secret"), "{line}");
         assert_eq!(path.metadata().unwrap().permissions().mode() & 0o777, 0o600);
@@ -338,24 +322,24 @@ async fn what_is_recorded_passes_plugin_test_and_is_replayed_byte_for_byte() {
     }
     let test = |provider: &str| format!("plugin test {provider} --vectors deliveries --explain");
     for (provider, passed) in [("github", 2), ("stripe", 1), ("token", 1)] {
-        let (code, text) = said(here, &test(provider)).await;
+        let (code, text) = run_cli(here, &test(provider)).await;
         assert!(
             code == 0 && text.ends_with(&format!("\n{passed} passed, 0 failed\n")),
             "{text}"
         );
     }
-    let (code, text) = said(here, "replay deliveries").await;
+    let (code, text) = run_cli(here, "replay deliveries").await;
     assert_eq!(
         (code, text.matches("hookgate claims forget").count()),
         (0, 3),
         "{text}"
     );
 
-    let first = gateway.events().await.unwrap();
+    let first = gateway.queued().await;
     gateway.terminate().await.unwrap();
     fs::remove_dir_all(here.join("data")).unwrap();
-    let gateway = serve(here).await;
-    let (code, text) = said(here, "replay deliveries").await;
+    let gateway = Gateway::serve(here, &[]).await;
+    let (code, text) = run_cli(here, "replay deliveries").await;
     assert_eq!(
         (code, text.matches("202 Accepted").count()),
         (0, 3),
@@ -367,13 +351,7 @@ async fn what_is_recorded_passes_plugin_test_and_is_replayed_byte_for_byte() {
         let id = &event["attributes"]["ce-id"];
         [id, &event["body"], &context["headers"], &context["path"]].map(Clone::clone)
     };
-    let again: Vec<_> = gateway
-        .events()
-        .await
-        .unwrap()
-        .iter()
-        .map(delivered)
-        .collect();
+    let again: Vec<_> = gateway.queued().await.iter().map(delivered).collect();
     assert_eq!(again, first.iter().map(delivered).collect::<Vec<_>>());
     assert!(
         again[0][2]
@@ -383,7 +361,7 @@ async fn what_is_recorded_passes_plugin_test_and_is_replayed_byte_for_byte() {
 
     let in_hex = data_encoding::HEXLOWER.encode(SECRET.as_bytes());
     fs::write(here.join("secret.key"), in_hex).unwrap();
-    let (code, text) = said(here, &test("github")).await;
+    let (code, text) = run_cli(here, &test("github")).await;
     assert!(
         code == 1 && text.contains("the signature would match with the key's form \"hex\""),
         "{text}"
@@ -395,12 +373,9 @@ async fn an_old_recording_is_signed_anew_and_a_forged_one_is_not() {
     let directory = folder();
     let here = directory.path();
     let (mut recorder, at) = record(here, "").await;
-    let answer = Connection::to(at)
-        .deliver(&charge("old", 86_400))
-        .await
-        .unwrap();
+    let response = Connection::to(at).send(&charge("old", 86_400)).await;
     assert!(
-        answer.status == 503 && answer.retry_after.is_some(),
+        response.status == 503 && response.retry_after.is_some(),
         "no promise without a gateway"
     );
     assert!(
@@ -409,7 +384,7 @@ async fn an_old_recording_is_signed_anew_and_a_forged_one_is_not() {
             .await
             .contains("503 (cannot reach the gateway at")
     );
-    let gateway = serve(here).await;
+    let gateway = Gateway::serve(here, &[]).await;
     let forged = sign::github("acme/github", "another secret", "forged", "{}");
     assert_eq!(status(at, &forged).await, 401);
     assert_eq!(status(at, &push("edited")).await, 202);
@@ -419,7 +394,7 @@ async fn an_old_recording_is_signed_anew_and_a_forged_one_is_not() {
         .replace("note", "another field");
     fs::write(edited, format!("\u{feff}{}", text.replace('\n', "\r\n"))).unwrap();
 
-    let (code, text) = said(here, "replay deliveries").await;
+    let (code, text) = run_cli(here, "replay deliveries").await;
     assert_eq!(
         (
             code,
@@ -428,13 +403,13 @@ async fn an_old_recording_is_signed_anew_and_a_forged_one_is_not() {
         (1, 2),
         "{text}"
     );
-    let (code, text) = said(here, "replay deliveries --sign").await;
+    let (code, text) = run_cli(here, "replay deliveries --sign").await;
     assert_eq!(
         (code, text.matches("401 Unauthorized").count()),
         (0, 1),
         "{text}"
     );
-    let events = gateway.events().await.unwrap();
+    let events = gateway.queued().await;
     assert_eq!(events[1]["attributes"]["ce-id"], "old");
     assert_eq!(events[2]["attributes"]["ce-type"], "github.issues");
     assert_eq!(events[2]["body"], r#"{"another field":"edited"}"#);
@@ -442,15 +417,15 @@ async fn an_old_recording_is_signed_anew_and_a_forged_one_is_not() {
 }
 
 #[tokio::test]
-async fn what_is_not_recorded_is_told_and_goes_on_all_the_same() {
+async fn an_unrecorded_request_is_reported_and_still_forwarded() {
     let directory = folder();
     let here = directory.path();
-    let gateway = serve(here).await;
+    let gateway = Gateway::serve(here, &[]).await;
     fs::create_dir(here.join("kept")).unwrap();
     fs::write(here.join("kept/000041-acme.stripe.json"), "").unwrap();
     let (mut recorder, at) = record(here, "acme/github --out kept --limit 2").await;
     let large = sign::github("acme/github", SECRET, "large", &"x".repeat(4097));
-    for (signed, answer, end) in [
+    for (signed, response, end) in [
         (
             charge("evt_1", 0),
             202,
@@ -472,7 +447,7 @@ async fn what_is_not_recorded_is_told_and_goes_on_all_the_same() {
             "202 Accepted  kept/000042-acme.github.json",
         ),
     ] {
-        assert_eq!(status(at, &signed).await, answer);
+        assert_eq!(status(at, &signed).await, response);
         let line = recorder.line().await;
         assert!(line.ends_with(end), "{line}");
     }
@@ -500,27 +475,27 @@ async fn what_is_not_recorded_is_told_and_goes_on_all_the_same() {
     );
     assert_eq!(
         (
-            names(&here.join("kept")).len(),
-            gateway.events().await.unwrap().len()
+            files::names(&here.join("kept")).len(),
+            gateway.queued().await.len()
         ),
         (3, 3)
     );
 }
 
 /// Runs a command that must fail with a message containing `words`, and must not send any request.
-async fn refused(directory: &Path, line: &str, words: &str) {
-    let (code, text) = said(directory, line).await;
-    let is_told = code == 1 && text.contains(words);
+async fn assert_rejected(directory: &Path, line: &str, words: &str) {
+    let (code, text) = run_cli(directory, line).await;
+    let is_reported = code == 1 && text.contains(words);
     assert!(
-        is_told && !text.contains("hookgate-delivery"),
+        is_reported && !text.contains("hookgate-delivery"),
         "{line}: {text}"
     );
 }
 
 #[tokio::test]
-async fn what_keeps_listen_or_record_from_starting_is_said_with_what_to_do() {
+async fn startup_errors_of_listen_and_record_have_hints() {
     let directory = folder();
-    let gateway = serve(directory.path()).await;
+    let gateway = Gateway::serve(directory.path(), &[]).await;
     let (round, taken) = (gateway.ingress, gateway.admin);
     for (line, words) in [
         ("listen acme/githb", "hint: did you mean `acme/github`?"),
@@ -541,7 +516,7 @@ async fn what_keeps_listen_or_record_from_starting_is_said_with_what_to_do() {
             "choose another directory with `--out`",
         ),
     ] {
-        refused(directory.path(), line, words).await;
+        assert_rejected(directory.path(), line, words).await;
     }
     assert!(!directory.path().join("deliveries").exists());
 }
@@ -550,7 +525,7 @@ async fn what_keeps_listen_or_record_from_starting_is_said_with_what_to_do() {
 async fn files_that_cannot_be_replayed_or_tested_are_named_and_nothing_is_sent() {
     let directory = folder();
     let here = directory.path();
-    let _gateway = serve(here).await;
+    let _gateway = Gateway::serve(here, &[]).await;
     fs::create_dir(here.join("empty")).unwrap();
     fs::write(here.join("wide.json"), b"\xff\xfe[\0]\0").unwrap();
     for (name, target) in [
@@ -587,6 +562,6 @@ async fn files_that_cannot_be_replayed_or_tested_are_named_and_nothing_is_sent()
             "secrets of their source in `--config`",
         ),
     ] {
-        refused(here, line, words).await;
+        assert_rejected(here, line, words).await;
     }
 }

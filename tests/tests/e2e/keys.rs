@@ -5,11 +5,6 @@
 //! Everything else is as in production: TLS, the allow list, the cache, and running the plugin again after its key has
 //! been fetched.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "what helps a test fails as loudly as the test"
-)]
-
 use std::collections::HashMap;
 use std::fs;
 use std::sync::{Arc, Mutex};
@@ -17,8 +12,10 @@ use std::sync::{Arc, Mutex};
 use data_encoding::{BASE64, BASE64URL_NOPAD};
 use hookgate::http::client;
 use hookgate_process::clock::{Clock as _, SystemClock};
+use hookgate_tests::assert::assert_contains;
 use hookgate_tests::gateway::{self, Gateway};
-use hookgate_tests::provider::{Answer, Connection, Signed};
+use hookgate_tests::poll::until;
+use hookgate_tests::provider::{Connection, Response, Signed};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 use ring::rand::SystemRandom;
 use ring::signature::{RSA_PKCS1_SHA256, RsaKeyPair};
@@ -26,10 +23,9 @@ use rustls::ServerConfig;
 use rustls::pki_types::PrivateKeyDer;
 use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 
-use crate::{develop, world};
+use crate::{develop, setup};
 
 const HOST: &str = "sns.eu-west-1.amazonaws.com";
 /// Certificate paths in the format that SNS uses.
@@ -52,12 +48,12 @@ const FORGEABLE: &str = "anybody with a Google Cloud project can forge events";
 
 /// The documents that a mock provider host serves, by path, and the paths that were requested.
 #[derive(Default)]
-struct KeySite {
+struct KeyServer {
     documents: Mutex<HashMap<String, (u16, String)>>,
-    asked: Mutex<Vec<String>>,
+    requests: Mutex<Vec<String>>,
 }
 
-impl KeySite {
+impl KeyServer {
     fn has(&self, path: &str, status: u16, document: &str) {
         self.documents
             .lock()
@@ -65,20 +61,20 @@ impl KeySite {
             .insert(path.into(), (status, document.into()));
     }
 
-    fn asked(&self, path: &str) -> usize {
-        self.asked
+    fn requests(&self, path: &str) -> usize {
+        self.requests
             .lock()
             .unwrap()
             .iter()
-            .filter(|asked| *asked == path)
+            .filter(|requests| *requests == path)
             .count()
     }
 
-    fn answer(&self, head: &str) -> String {
+    fn respond(&self, head: &str) -> String {
         let path = head.split(' ').nth(1).unwrap_or_default().to_owned();
         let found = self.documents.lock().unwrap().get(&path).cloned();
         let (status, document) = found.unwrap_or((404, String::new()));
-        self.asked.lock().unwrap().push(path);
+        self.requests.lock().unwrap().push(path);
         format!(
             "HTTP/1.1 {status} X\r\ncontent-length: {}\r\nconnection: close\r\n\r\n{document}",
             document.len()
@@ -87,7 +83,7 @@ impl KeySite {
 }
 
 /// Starts a mock HTTPS server for `host`. Returns its address and the PEM certificate of its authority.
-async fn serve(host: &str, site: Arc<KeySite>) -> (std::net::SocketAddr, String) {
+async fn serve(host: &str, site: Arc<KeyServer>) -> (std::net::SocketAddr, String) {
     let mut params = CertificateParams::new(Vec::new()).unwrap();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     let authority = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
@@ -107,24 +103,20 @@ async fn serve(host: &str, site: Arc<KeySite>) -> (std::net::SocketAddr, String)
         )
         .unwrap();
     let acceptor = TlsAcceptor::from(Arc::new(tls));
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let address = listener.local_addr().unwrap();
-    tokio::spawn(async move {
-        while let Ok((stream, _)) = listener.accept().await {
-            let (acceptor, site) = (acceptor.clone(), Arc::clone(&site));
-            tokio::spawn(async move {
-                let Ok(mut stream) = acceptor.accept(stream).await else {
-                    return;
-                };
-                let mut head = vec![0; 4096];
-                let length = stream.read(&mut head).await.unwrap_or(0);
-                let answer = site.answer(&String::from_utf8_lossy(&head[..length]));
-                let _ = stream.write_all(answer.as_bytes()).await;
-                let _ = stream.shutdown().await;
-            });
+    let server = hookgate_tests::http_server::listen(move |stream| {
+        let (acceptor, site) = (acceptor.clone(), Arc::clone(&site));
+        async move {
+            let Ok(mut stream) = acceptor.accept(stream).await else {
+                return;
+            };
+            let mut head = vec![0; 4096];
+            let length = stream.read(&mut head).await.unwrap_or(0);
+            let response = site.respond(&String::from_utf8_lossy(&head[..length]));
+            let _ = stream.write_all(response.as_bytes()).await;
+            let _ = stream.shutdown().await;
         }
     });
-    (address, authority.pem())
+    (server.await.unwrap(), authority.pem())
 }
 
 /// Signs bytes with the test key, as the provider would with its own.
@@ -188,46 +180,42 @@ fn at(path: &str) -> String {
 }
 
 /// Starts a gateway with an SNS source that fetches certificates from the mock server.
-async fn gateway(sns: &Arc<KeySite>) -> (Gateway, tempfile::TempDir) {
+async fn gateway(sns: &Arc<KeyServer>) -> (Gateway, tempfile::TempDir) {
     let (address, authority) = serve(HOST, Arc::clone(sns)).await;
-    let directory = world::directory();
     let config = format!(
         "{}\n[fetch]\ncertificate_authorities = \"authority.pem\"\naddresses.\"{HOST}\" = \"{address}\"\n\n\
          [tenants.acme.sources.sns]\nplugin = \"aws-sns\"\nkey_hosts = [\"{HOST}\"]\noptions.topics = \"{TOPICS}\"\n\
          max_age = \"23days\"\n",
-        world::head()
+        setup::head()
     );
-    world::configure(directory.path(), &config).unwrap();
+    let directory = setup::configured(&config);
     fs::write(directory.path().join("authority.pem"), authority).unwrap();
     let link = directory.path().join("plugins/aws-sns.wasm");
-    std::os::unix::fs::symlink(world::plugin("aws-sns"), link).unwrap();
-    (
-        Gateway::start(directory.path(), &[]).await.unwrap(),
-        directory,
-    )
+    std::os::unix::fs::symlink(setup::plugin("aws-sns"), link).unwrap();
+    (Gateway::serve(directory.path(), &[]).await, directory)
 }
 
 #[tokio::test]
 async fn plugin_test_fetches_the_certificate_of_a_recorded_delivery() {
-    let sns = Arc::new(KeySite::default());
+    let sns = Arc::new(KeyServer::default());
     sns.has(GOOD, 200, CERTIFICATE);
     let (gateway, directory) = gateway(&sns).await;
     let (here, to) = (directory.path(), format!("--to http://{}", gateway.ingress));
     let (_recorder, recorder) = develop::record(here, &to).await;
     let signed = notification("n-1", &at(GOOD));
-    let answer = Connection::to(recorder).deliver(&signed).await.unwrap();
-    assert_eq!(answer.status, 202);
-    let (code, said) = develop::said(here, "plugin test aws-sns --vectors deliveries").await;
-    assert!(code == 0 && said.contains("accepted n-1"), "{said}");
-    assert_eq!(sns.asked(GOOD), 2);
+    let response = Connection::to(recorder).send(&signed).await;
+    assert_eq!(response.status, 202);
+    let (code, output) = develop::run_cli(here, "plugin test aws-sns --vectors deliveries").await;
+    assert!(code == 0 && output.contains("accepted n-1"), "{output}");
+    assert_eq!(sns.requests(GOOD), 2);
 }
 
 #[tokio::test]
 async fn sns_is_verified_by_certificates_that_are_fetched_and_its_subscription_is_confirmed() {
-    let sns = Arc::new(KeySite::default());
+    let sns = Arc::new(KeyServer::default());
     let (gateway, _directory) = gateway(&sns).await;
     let mut to = Connection::to(gateway.ingress);
-    let mut send = async |signed: &Signed| -> Answer { to.deliver(signed).await.unwrap() };
+    let mut send = async |signed: &Signed| -> Response { to.send(signed).await };
 
     // When the certificate host returns an error, the sender is asked to retry.
     sns.has(GOOD, 503, "");
@@ -236,7 +224,7 @@ async fn sns_is_verified_by_certificates_that_are_fetched_and_its_subscription_i
     assert_eq!(send(&notification("n-1", &at(OTHER))).await.status, 202);
     let again = send(&notification("n-1", &at(OTHER))).await;
     assert_eq!((again.status, again.duplicate), (200, true));
-    assert_eq!(sns.asked(OTHER), 1, "fetched once");
+    assert_eq!(sns.requests(OTHER), 1, "fetched once");
 
     // The cases are a host that is not SNS, a host that is not allowed, a missing file, and a file that is not a
     // certificate.
@@ -248,8 +236,8 @@ async fn sns_is_verified_by_certificates_that_are_fetched_and_its_subscription_i
         at("/elsewhere/SimpleNotificationService-good.pem"),
     ] {
         sns.has(TEXT, 200, "hello");
-        let answer = send(&notification("n-2", &certificate)).await;
-        assert_eq!(answer.status, 401, "{certificate}");
+        let response = send(&notification("n-2", &certificate)).await;
+        assert_eq!(response.status, 401, "{certificate}");
     }
     let mut tampered = notification("n-3", &at(OTHER));
     tampered.body = String::from_utf8_lossy(&tampered.body)
@@ -260,15 +248,9 @@ async fn sns_is_verified_by_certificates_that_are_fetched_and_its_subscription_i
     // A subscription is confirmed before the gateway responds, and never through a URL on a foreign host.
     sns.has(GOOD, 200, CERTIFICATE);
     let confirm = "/?Action=ConfirmSubscription&Token=2336412f37";
-    world::until("the failure is no longer remembered", || {
+    until("the failure is no longer remembered", async || {
         let signed = notification("n-4", &at(GOOD));
-        async move {
-            Connection::to(gateway.ingress)
-                .deliver(&signed)
-                .await
-                .unwrap()
-                .is_promise()
-        }
+        gateway.send(&signed).await.is_success()
     })
     .await;
     assert_eq!(
@@ -287,12 +269,8 @@ async fn sns_is_verified_by_certificates_that_are_fetched_and_its_subscription_i
     );
     sns.has(confirm, 200, "<ConfirmSubscriptionResponse/>");
     assert_eq!(send(&subscription(&at(confirm))).await.status, 200);
-    assert_eq!(sns.asked(confirm), 2);
-    assert_eq!(
-        gateway.events().await.unwrap().len(),
-        2,
-        "handshakes are no events"
-    );
+    assert_eq!(sns.requests(confirm), 2);
+    assert_eq!(gateway.queued().await.len(), 2, "handshakes are no events");
     let fetched = gateway
         .metric("hookgate_key_fetches_total{result=\"ok\"}")
         .await
@@ -303,12 +281,12 @@ async fn sns_is_verified_by_certificates_that_are_fetched_and_its_subscription_i
 /// SNS signs its fields line by line, so a line break inside a field could be reinterpreted as the start of another
 /// field.
 #[tokio::test]
-async fn what_sns_signs_line_by_line_holds_no_control_character() {
-    let sns = Arc::new(KeySite::default());
+async fn signed_sns_fields_may_not_contain_control_characters() {
+    let sns = Arc::new(KeyServer::default());
     sns.has(OTHER, 200, CERTIFICATE);
     let (gateway, _directory) = gateway(&sns).await;
     let mut to = Connection::to(gateway.ingress);
-    let mut send = async |signed: &Signed| -> Answer { to.deliver(signed).await.unwrap() };
+    let mut send = async |signed: &Signed| -> Response { to.send(signed).await };
     // An attacker gets a message signed for their own topic, with the remaining fields embedded in its text, and then
     // splits it so that it appears to come from our topic.
     let recut = [
@@ -334,19 +312,19 @@ async fn what_sns_signs_line_by_line_holds_no_control_character() {
     ];
     let malformed = "hookgate_rejected_total{tenant=\"acme\",source=\"sns\",reason=\"malformed\"}";
     let before = gateway.metric(malformed).await.unwrap();
-    let mut refused = 0;
-    for place in 1..5 {
+    let mut rejected = 0;
+    for position in 1..5 {
         for character in (0..=0x1f).chain([0x7f]).map(char::from) {
             let mut fields = fields;
-            let value = format!("{}{character}", fields[place].1);
-            fields[place].1 = &value;
-            let answer = send(&message(&fields, &at(OTHER))).await;
-            assert_eq!(answer.status, 400, "{:?}", fields[place]);
-            assert_eq!(answer.body, r#"{"error":"malformed delivery"}"#);
-            refused += 1;
+            let value = format!("{}{character}", fields[position].1);
+            fields[position].1 = &value;
+            let response = send(&message(&fields, &at(OTHER))).await;
+            assert_eq!(response.status, 400, "{:?}", fields[position]);
+            assert_eq!(response.body, r#"{"error":"malformed delivery"}"#);
+            rejected += 1;
         }
     }
-    assert_eq!(gateway.metric(malformed).await.unwrap(), before + refused);
+    assert_eq!(gateway.metric(malformed).await.unwrap(), before + rejected);
     assert_eq!(send(&message(&fields, &at(OTHER))).await.status, 202);
     gateway.terminate().await.unwrap();
 }
@@ -375,9 +353,8 @@ fn push(id: &str, audience: &str, email: &str) -> Signed {
 /// Anyone with a Google account can get a token for any audience. A source from 0.1.0 that names no account keeps
 /// working, but the risk is reported everywhere that an operator might look.
 #[tokio::test]
-async fn a_source_that_takes_every_googles_customer_is_told_of_and_one_that_names_its_own_takes_no_other()
- {
-    let google = Arc::new(KeySite::default());
+async fn a_source_open_to_all_google_customers_is_reported_and_a_restricted_one_rejects_others() {
+    let google = Arc::new(KeyServer::default());
     let pair = RsaKeyPair::from_pkcs8(KEY).unwrap();
     let key: ring::rsa::PublicKeyComponents<Vec<u8>> = pair.public().into();
     let [n, e] = [key.n, key.e].map(|number| BASE64URL_NOPAD.encode(&number));
@@ -389,56 +366,52 @@ async fn a_source_that_takes_every_googles_customer_is_told_of_and_one_that_name
             "{}watch = \"50ms\"\n\n[fetch]\ncertificate_authorities = \"authority.pem\"\n\
              addresses.\"{GOOGLE}\" = \"{address}\"\n\n[tenants.acme.sources.pubsub]\nplugin = \"google-pubsub\"\n\
              key_hosts = [\"{GOOGLE}\"]\noptions.audience = \"orders\"\n{email}",
-            world::head()
+            setup::head()
         )
     };
-    let directory = world::directory();
-    world::configure(directory.path(), &config("")).unwrap();
+
+    let directory = setup::configured(&config(""));
     fs::write(directory.path().join("authority.pem"), authority).unwrap();
     for file in ["jwt.wasm", "google-pubsub.json"] {
         let from = gateway::plugins().join(file).canonicalize().unwrap();
         std::os::unix::fs::symlink(from, directory.path().join("plugins").join(file)).unwrap();
     }
-    let gateway = Gateway::start(directory.path(), &[]).await.unwrap();
+    let gateway = Gateway::serve(directory.path(), &[]).await;
     let mut to = Connection::to(gateway.ingress);
-    let mut send = async |signed: Signed| to.deliver(&signed).await.unwrap().status;
+    let mut send = async |signed: Signed| to.send(&signed).await.status;
     let (own, stranger) = ("push@ours.example", "push@theirs.example");
     assert_eq!(send(push("1", "orders", stranger)).await, 202);
 
     // The warning appears in `check`, in the startup log, in the readiness response and in a metric.
     let mut command = gateway::command(directory.path());
     let checked = command.args(["check", "--offline"]).output().await.unwrap();
-    let said = String::from_utf8_lossy(&checked.stdout).into_owned();
-    assert!(checked.status.success(), "it is a warning: {said}");
-    assert!(
-        said.contains(FORGEABLE) && said.contains("options.email"),
-        "{said}"
-    );
+    let output = String::from_utf8_lossy(&checked.stdout).into_owned();
+    assert!(checked.status.success(), "it is a warning: {output}");
+    assert_contains(&output, FORGEABLE);
+    assert_contains(&output, "options.email");
     let log = fs::read_to_string(directory.path().join("log")).unwrap();
-    assert!(log.contains(FORGEABLE) && log.contains("email"), "{log}");
+    assert_contains(&log, FORGEABLE);
+    assert_contains(&log, "email");
     let (status, ready) = client::get(gateway.admin, "/readyz").await.unwrap();
     let ready: serde_json::Value = serde_json::from_slice(&ready).unwrap();
-    let told = ready["forgeable_sources"][0].to_string();
+    let reported = ready["forgeable_sources"][0].to_string();
     assert!(
-        status.is_success() && told.contains("pubsub") && told.contains(FORGEABLE),
+        status.is_success() && reported.contains("pubsub") && reported.contains(FORGEABLE),
         "{ready}"
     );
-    assert_eq!(
-        gateway.metric("hookgate_sources_forgeable").await.unwrap(),
-        1
-    );
+    gateway.assert_metric("hookgate_sources_forgeable", 1).await;
 
     // Once the source names its own account, tokens for other accounts are rejected.
     let named = config(&format!("options.email = \"{own}\"\n"));
     fs::write(directory.path().join("hookgate.toml"), named).unwrap();
-    world::until("the account counts", async || {
+    until("the account counts", async || {
         gateway.metric("hookgate_sources_forgeable").await.unwrap() == 0
     })
     .await;
     assert_eq!(send(push("2", "orders", stranger)).await, 401);
     assert_eq!(send(push("3", "others", own)).await, 401);
     assert_eq!(send(push("4", "orders", own)).await, 202);
-    assert_eq!(gateway.events().await.unwrap().len(), 2);
+    assert_eq!(gateway.queued().await.len(), 2);
     gateway.terminate().await.unwrap();
 }
 
@@ -448,15 +421,15 @@ async fn truelayer_is_verified_by_the_sources_key_set_for_its_path_and_with_its_
     const TOKEN: &str = "a-token-of-the-webhook-uri";
     let vectors = include_str!("../../../plugins/truelayer/vectors.json");
     let vector = &vectors.parse::<serde_json::Value>().unwrap()[0];
-    let host = Arc::new(KeySite::default());
+    let host = Arc::new(KeyServer::default());
     let keys = format!(r#"{{"keys":[{}]}}"#, vector["public_key"].as_str().unwrap());
     host.has("/.well-known/jwks", 200, &keys);
     let (address, authority) = serve(LIVE, Arc::clone(&host)).await;
     let fetch = format!(
         "\n[fetch]\ncertificate_authorities = 'authority.pem'\naddresses.'{LIVE}' = '{address}'\n"
     );
-    let mut site = hookgate_tests::site::Site::new(&(world::head() + &fetch)).unwrap();
-    fs::write(site.path().join("authority.pem"), authority).unwrap();
+    let mut site = hookgate_tests::site::Site::new(&(setup::head() + &fetch));
+    site.write("authority.pem", authority);
     let hosts = format!("key_hosts = ['{LIVE}']");
     let any_age = format!("{hosts}\nmax_age = '100years'");
     let sources = [
@@ -469,17 +442,12 @@ async fn truelayer_is_verified_by_the_sources_key_set_for_its_path_and_with_its_
     for (name, path, more, _) in sources {
         let lines =
             format!("public_url = 'https://a.test/{path}'\noptions.token_parameter = 't'\n{more}");
-        site = site
-            .source(name, "truelayer", &[("token", TOKEN.as_bytes())], &lines)
-            .unwrap();
+        site = site.source(name, "truelayer", &[("token", TOKEN.as_bytes())], &lines);
     }
-    let (_, said) = site.check().await.unwrap();
-    assert!(
-        said.contains("hostless.key_hosts: this key is missing"),
-        "{said}"
-    );
+    let (_, output) = site.check().await;
+    assert_contains(&output, "hostless.key_hosts: this key is missing");
 
-    let gateway = site.start().await.unwrap();
+    let gateway = site.serve().await;
     let headers = vector["headers"].as_object().unwrap().iter();
     let headers: Vec<_> = headers
         .map(|(name, value)| (&**name, value.as_str().unwrap()))
@@ -490,11 +458,7 @@ async fn truelayer_is_verified_by_the_sources_key_set_for_its_path_and_with_its_
             &headers,
             vector["body"].as_str().unwrap().to_owned(),
         );
-        Connection::to(gateway.ingress)
-            .deliver(&signed)
-            .await
-            .unwrap()
-            .status
+        gateway.status_of(&signed).await
     };
     assert_eq!(send("acme/plain").await, 401);
     assert_eq!(send("acme/plain?t=another").await, 401);
@@ -505,8 +469,8 @@ async fn truelayer_is_verified_by_the_sources_key_set_for_its_path_and_with_its_
             "{name}"
         );
     }
-    let events = gateway.events().await.unwrap();
+    let events = gateway.queued().await;
     assert_eq!(events.len(), 2);
     assert_eq!(events[0]["attributes"]["ce-id"], vector["event_id"]);
-    assert!(!format!("{events:?}{}", site.log().unwrap()).contains(TOKEN));
+    assert!(!format!("{events:?}{}", site.log()).contains(TOKEN));
 }

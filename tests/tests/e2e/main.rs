@@ -4,6 +4,8 @@
 //! The tests do not sleep to wait for something to happen. They poll for each condition, with a deadline that only a
 //! broken gateway reaches.
 
+#![allow(clippy::unwrap_used, reason = "a failed helper must fail its test")]
+
 mod backup;
 mod bodies;
 mod brokers;
@@ -16,30 +18,30 @@ mod crash;
 mod develop;
 mod drain;
 mod edge;
+mod errors;
 mod forged;
 mod from_aws;
 mod guide;
+mod hardening;
 mod hostile;
 mod jose;
 mod keys;
 mod library;
-mod lines;
+mod logging;
 mod neighbour;
 mod options;
 mod payloads;
 mod public;
 mod published;
 mod readme;
-mod refusals;
 mod rejects;
 mod reload;
 mod remote;
 mod reshape;
 mod send;
-mod shield;
+mod setup;
 mod single;
 mod stopped;
 mod tmpfs;
 mod totals;
 mod worker;
-mod world;

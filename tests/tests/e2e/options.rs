@@ -5,36 +5,28 @@ use std::path::Path;
 
 use data_encoding::BASE64URL_NOPAD;
 use hookgate::http::client;
-use hookgate_tests::gateway::{self, Gateway};
+use hookgate_tests::cli;
+use hookgate_tests::gateway::{self};
+use hookgate_tests::poll::until;
 use hookgate_tests::provider::{Connection, Signed};
 use hookgate_tests::sign;
 use hookgate_tests::site::Site;
 use ring::hmac;
 use serde_json::Value;
 
-use crate::world;
-
-const SECRET: &str = "a secret that only this test knows";
+use crate::setup::{self, SECRET};
 
 /// Runs `hookgate check --offline` and returns its exit code and output.
 async fn check(directory: &Path) -> (Option<i32>, String) {
     let mut command = gateway::command(directory);
     command.args(["check", "--offline"]).env("SECRET", SECRET);
-    let output = command.output().await.expect("it runs");
-    (
-        output.status.code(),
-        String::from_utf8_lossy(&output.stdout).into_owned(),
-    )
-}
-
-async fn start(directory: &Path) -> Gateway {
-    let gateway = Gateway::start(directory, &[("SECRET", SECRET)]).await;
-    gateway.unwrap_or_else(|error| panic!("no start: {error}"))
+    let output = cli::run(&mut command).await;
+    (output.code, output.stdout)
 }
 
 /// Returns the configuration of an `hmac` source, with one option replaced or added by the line `option`.
 fn source(name: &str, option: &str) -> String {
-    let plain = world::orders("acme", name, "SECRET");
+    let plain = setup::orders("acme", name, "SECRET");
     let key = option.split(" = ").next().unwrap_or_default();
     let kept: String = plain
         .lines()
@@ -45,7 +37,7 @@ fn source(name: &str, option: &str) -> String {
 }
 
 #[tokio::test]
-async fn nonsense_is_told_with_what_was_meant_and_costs_no_delivery() {
+async fn an_invalid_option_is_reported_with_a_suggestion_and_loses_no_delivery() {
     // Each case has an option, the message from `check`, and whether the option makes it impossible to accept any
     // delivery.
     let cases = [
@@ -92,35 +84,36 @@ async fn nonsense_is_told_with_what_was_meant_and_costs_no_delivery() {
             false,
         ),
     ];
-    let directory = world::directory();
-    let mut config = world::head() + &source("good", "");
+    let mut config = setup::head() + &source("good", "");
     for (number, (option, ..)) in cases.iter().enumerate() {
         config += &source(&format!("bad-{number}"), option);
     }
-    world::configure(directory.path(), &config).unwrap();
-    let (code, said) = check(directory.path()).await;
-    assert_eq!(code, Some(78), "{said}");
-    let gateway = start(directory.path()).await;
-    let (_, ready) = client::get(gateway.admin, "/readyz").await.unwrap();
-    let ready: Value = serde_json::from_slice(&ready).unwrap();
+    let directory = setup::configured(&config);
+    let (code, output) = check(directory.path()).await;
+    assert_eq!(code, Some(78), "{output}");
+    let gateway = setup::serve(directory.path()).await;
+    let ready = gateway.readiness().await;
     let unavailable = ready["unavailable_sources"].as_array().unwrap();
     let mut connection = Connection::to(gateway.ingress);
-    for (number, (option, says, is_dead)) in cases.iter().enumerate() {
+    for (number, (option, message, is_dead)) in cases.iter().enumerate() {
         let name = format!("bad-{number}");
-        let mut of_it = said
+        let mut of_it = output
             .split("hookgate.toml:")
             .filter(|part| part.contains(&format!("sources.{name}.")));
-        assert!(of_it.any(|part| part.contains(says)), "{option}: {said}");
+        assert!(
+            of_it.any(|part| part.contains(message)),
+            "{option}: {output}"
+        );
         let is_unavailable = unavailable.iter().any(|source| source["source"] == *name);
         assert_eq!(is_unavailable, *is_dead, "{option}: {ready}");
-        let order = world::order(&format!("acme/{name}"), SECRET, "o-1", "c-1", "");
-        let answer = connection.deliver(&order).await.unwrap();
+        let order = setup::order(&format!("acme/{name}"), SECRET, "o-1", "c-1", "");
+        let response = connection.send(&order).await;
         let expected = if *is_dead { 503 } else { 202 };
-        assert_eq!(answer.status, expected, "{option}: {answer:?}");
-        assert_eq!(answer.retry_after.is_some(), *is_dead, "{option}");
+        assert_eq!(response.status, expected, "{option}: {response:?}");
+        assert_eq!(response.retry_after.is_some(), *is_dead, "{option}");
     }
-    let order = world::order("acme/good", SECRET, "o-1", "c-1", "");
-    assert_eq!(connection.deliver(&order).await.unwrap().status, 202);
+    let order = setup::order("acme/good", SECRET, "o-1", "c-1", "");
+    connection.assert_status(&order, 202).await;
 }
 
 /// The public key of RFC 8032's first test.
@@ -128,7 +121,7 @@ const ED25519: &str = "11qYAYKxCrfVS/7TyWQHOg7hcvPapiMlrwIaaPcHURo=";
 
 /// Creates a site with a source `s-N` for each pair of plugin and options. Options are separated by `; `.
 fn site<'a>(sources: impl Iterator<Item = (&'a str, &'a str)>) -> Site {
-    let mut site = Site::new(&world::head()).expect("a site");
+    let mut site = Site::new(&setup::head());
     for (number, (plugin, options)) in sources.enumerate() {
         let (secret, own) = match plugin {
             "signature" => (("public_key", ED25519), "options.header = 'X-Sig'"),
@@ -138,16 +131,14 @@ fn site<'a>(sources: impl Iterator<Item = (&'a str, &'a str)>) -> Site {
         let options = options.replace("; ", "\noptions.");
         let lines = format!("repeat = 'duplicate'\n{own}\noptions.{options}");
         let (name, secrets) = (format!("s-{number}"), [(secret.0, secret.1.as_bytes())]);
-        site = site
-            .source(&name, plugin, &secrets, &lines)
-            .expect("a source");
+        site = site.source(&name, plugin, &secrets, &lines);
     }
     site
 }
 
 /// Returns the errors and warnings that `check` printed for the source `s-N`, each with its hint.
-fn problems(said: &str, number: usize) -> Vec<&str> {
-    let all = said.split("hookgate.toml:");
+fn problems(output: &str, number: usize) -> Vec<&str> {
+    let all = output.split("hookgate.toml:");
     let own = all.filter(|part| part.contains(&format!("sources.s-{number}.")));
     own.filter(|part| !part.contains(" note: ")).collect()
 }
@@ -155,7 +146,7 @@ fn problems(said: &str, number: usize) -> Vec<&str> {
 /// Configurations that can never accept a delivery. Each has the plugin, its options, the offending key and the
 /// expected message.
 #[rustfmt::skip]
-const HOPELESS: [(&str, &str, &str, &str); 23] = [
+const UNUSABLE: [(&str, &str, &str, &str); 23] = [
     ("hmac", "algorithm = 'hmac-sha265'", "options.algorithm", "did you mean `hmac-sha256`?"),
     ("hmac", "algorithm = 'HMAC-SHA256 '", "options.algorithm", "did you mean `hmac-sha256`?"),
     ("hmac", "algorithm = 'HMAC-MD5'", "options.algorithm", "must be one of hmac-sha1"),
@@ -182,32 +173,32 @@ const HOPELESS: [(&str, &str, &str, &str); 23] = [
 ];
 
 #[tokio::test]
-async fn what_lets_nothing_pass_is_one_error_and_its_source_is_unavailable() {
-    let site = site(HOPELESS.iter().map(|case| (case.0, case.1)));
-    let (_, said) = site.check().await.unwrap();
-    let gateway = site.start().await.unwrap();
-    let (_, ready) = client::get(gateway.admin, "/readyz").await.unwrap();
-    let ready: Value = serde_json::from_slice(&ready).unwrap();
+async fn an_unusable_option_is_one_error_and_makes_its_source_unavailable() {
+    let site = site(UNUSABLE.iter().map(|case| (case.0, case.1)));
+    let (_, output) = site.check().await;
+    let gateway = site.serve().await;
+    let ready = gateway.readiness().await;
     let unavailable = ready["unavailable_sources"].as_array().unwrap();
-    assert_eq!(unavailable.len(), HOPELESS.len(), "{said}");
+    assert_eq!(unavailable.len(), UNUSABLE.len(), "{output}");
     assert!(
         ready.to_string().contains("(did you mean `hmac-sha256`?)"),
         "{ready}"
     );
     let mut connection = Connection::to(gateway.ingress);
-    for (number, (_, options, key, says)) in HOPELESS.iter().enumerate() {
-        let mut told = problems(&said, number);
-        told.retain(|problem| problem.contains(&format!("s-{number}.{key}: ")));
-        let is_told = matches!(told[..], [one] if one.contains(" error: ") && one.contains(says));
-        assert!(is_told, "{options}: {:?}", problems(&said, number));
+    for (number, (_, options, key, message)) in UNUSABLE.iter().enumerate() {
+        let mut reported = problems(&output, number);
+        reported.retain(|problem| problem.contains(&format!("s-{number}.{key}: ")));
+        let is_reported =
+            matches!(reported[..], [one] if one.contains(" error: ") && one.contains(message));
+        assert!(is_reported, "{options}: {:?}", problems(&output, number));
         let delivery = Signed::post(&format!("acme/s-{number}"), &[], "{}");
-        let answer = connection.deliver(&delivery).await.unwrap();
-        assert_eq!(answer.status, 503, "{options}");
+        let response = connection.send(&delivery).await;
+        assert_eq!(response.status, 503, "{options}");
     }
 }
 
 #[tokio::test]
-async fn what_works_in_spite_of_a_slip_is_a_warning_at_most() {
+async fn a_harmless_mistake_is_at_most_a_warning() {
     // Each case has options for `hmac`, and whether they cause a warning.
     let cases = [
         (
@@ -220,31 +211,35 @@ async fn what_works_in_spite_of_a_slip_is_a_warning_at_most() {
         ("probe = 'get'", true),
     ];
     let site = site(cases.iter().map(|case| ("hmac", case.0)));
-    let (is_good, said) = site.check().await.unwrap();
-    assert!(is_good, "{said}");
-    let gateway = site.start().await.unwrap();
+    let (is_good, output) = site.check().await;
+    assert!(is_good, "{output}");
+    let gateway = site.serve().await;
     let mut connection = Connection::to(gateway.ingress);
     let now = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs();
     let body = format!(r#"{{"id":"1","state":"s","t":{now}}}"#);
     let signature = sign::hmac_sha256_hex(SECRET, &[body.as_bytes()]);
     for (number, (options, is_warned)) in cases.into_iter().enumerate() {
-        let mut told = problems(&said, number);
-        told.retain(|problem| problem.contains(".options."));
-        assert_eq!(told.len(), usize::from(is_warned), "{options}: {said}");
+        let mut reported = problems(&output, number);
+        reported.retain(|problem| problem.contains(".options."));
+        assert_eq!(
+            reported.len(),
+            usize::from(is_warned),
+            "{options}: {output}"
+        );
         let headers = [("X-Sig", signature.as_str())];
         let delivery = Signed::post(&format!("acme/s-{number}"), &headers, body.clone());
-        let answer = connection.deliver(&delivery).await.unwrap();
-        assert_eq!(answer.status, 202, "{options}");
+        let response = connection.send(&delivery).await;
+        assert_eq!(response.status, 202, "{options}");
     }
 }
 
 #[tokio::test]
-async fn tokens_and_their_times_may_be_in_one_of_several_places() {
+async fn tokens_and_their_times_may_be_in_one_of_several_locations() {
     let jwt = "algorithms = 'HS256'; token = 'header:X-A|header:X-B'; timestamp = 'claim:/iat|claim:/nbf'";
     let site = site([("token", "token = 'header:X-A|header:X-B'"), ("jwt", jwt)].into_iter());
-    let (is_good, said) = site.check().await.unwrap();
-    assert!(is_good, "{said}");
-    let gateway = site.start().await.unwrap();
+    let (is_good, output) = site.check().await;
+    assert!(is_good, "{output}");
+    let gateway = site.serve().await;
     let now = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs();
     let claims = format!(r#"{{"nbf":{now},"exp":{}}}"#, now + 300);
     let signed =
@@ -258,44 +253,41 @@ async fn tokens_and_their_times_may_be_in_one_of_several_places() {
         ("acme/s-1", &format!("{signed}.{mac}")),
     ] {
         let delivery = Signed::post(source, &[("X-B", token)], "{}");
-        let answer = connection.deliver(&delivery).await.unwrap();
-        assert_eq!(answer.status, 202, "{source}");
+        let response = connection.send(&delivery).await;
+        assert_eq!(response.status, 202, "{source}");
     }
 }
 
 #[tokio::test]
-async fn a_change_to_nonsense_is_refused_while_serving() {
-    let directory = world::directory();
-    let config = world::head() + &source("orders", "");
-    world::configure(directory.path(), &config).unwrap();
-    let gateway = start(directory.path()).await;
-    let bad = world::head() + &source("orders", "options.signed = \"{timestamp}.{body}\"");
+async fn a_change_to_an_invalid_option_is_rejected_while_serving() {
+    let config = setup::head() + &source("orders", "");
+    let directory = setup::configured(&config);
+    let gateway = setup::serve(directory.path()).await;
+    let bad = setup::head() + &source("orders", "options.signed = \"{timestamp}.{body}\"");
     std::fs::write(directory.path().join("hookgate.toml"), bad).unwrap();
-    world::until("the change is refused", async || {
+    until("the change is refused", async || {
         let (_, ready) = client::get(gateway.admin, "/readyz")
             .await
-            .expect("an answer");
+            .expect("a response");
         let ready: Value = serde_json::from_slice(&ready).unwrap_or_default();
         ready["refused_change"]
             .as_str()
             .is_some_and(|why| why.contains("timestamp is not set"))
     })
     .await;
-    let order = world::order("acme/orders", SECRET, "o-1", "c-1", "");
-    let mut connection = Connection::to(gateway.ingress);
-    assert_eq!(connection.deliver(&order).await.unwrap().status, 202);
+    let order = setup::order("acme/orders", SECRET, "o-1", "c-1", "");
+    gateway.assert_status(&order, 202).await;
 }
 
 #[tokio::test]
 async fn a_source_with_all_kinds_of_options_is_tried_out_and_works() {
-    let directory = world::directory();
     let signed = "options.timestamp = \"header:X-Time\"\noptions.timestamp_unit = \"ms\"\n\
                   options.signed = \"{timestamp}:{header:X-Salt}:{body}\"\noptions.type = \"header:X-Kind\"";
-    let config = world::head() + &source("orders", signed);
-    world::configure(directory.path(), &config).unwrap();
-    let (code, said) = check(directory.path()).await;
-    assert_eq!(code, Some(0), "{said}");
-    let gateway = start(directory.path()).await;
+    let config = setup::head() + &source("orders", signed);
+    let directory = setup::configured(&config);
+    let (code, output) = check(directory.path()).await;
+    assert_eq!(code, Some(0), "{output}");
+    let gateway = setup::serve(directory.path()).await;
     let now = std::time::UNIX_EPOCH
         .elapsed()
         .unwrap()
@@ -310,6 +302,5 @@ async fn a_source_with_all_kinds_of_options_is_tried_out_and_works() {
         ("X-Kind", "order.paid"),
     ];
     let order = Signed::post("acme/orders", &headers, body.to_owned());
-    let mut connection = Connection::to(gateway.ingress);
-    assert_eq!(connection.deliver(&order).await.unwrap().status, 202);
+    gateway.assert_status(&order, 202).await;
 }

@@ -5,12 +5,15 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::process::{Output, Stdio};
 
+use hookgate_tests::assert::assert_contains;
 use hookgate_tests::gateway::{self, Gateway};
+use hookgate_tests::poll::{DEADLINE, until};
 use hookgate_tests::provider::Connection;
+use hookgate_tests::site::Site;
 use hookgate_tests::worker::{Destination, Worker};
 use tokio::process::Command;
 
-use crate::world::{self, blocks, port, until};
+use crate::setup::{self, blocks, port};
 
 const README: &str = include_str!("../../../README.md");
 const GETTING_STARTED: &str = include_str!("../../../docs/guides/getting-started.md");
@@ -43,7 +46,7 @@ async fn the_configurations_are_free_of_problems() {
     let blocks = blocks(&pages, "toml");
     assert!(blocks.len() >= 2, "{} blocks", blocks.len());
     for config in blocks {
-        let directory = world::directory();
+        let directory = setup::directory();
         std::fs::write(directory.path().join("hookgate.toml"), config).expect("a file");
         let names = config
             .split("env:")
@@ -56,10 +59,10 @@ async fn the_configurations_are_free_of_problems() {
             .output()
             .await
             .expect("the gateway runs");
-        let said = String::from_utf8_lossy(&checked.stdout);
-        assert!(checked.status.success(), "{config}\n{said}");
+        let output = String::from_utf8_lossy(&checked.stdout);
+        assert!(checked.status.success(), "{config}\n{output}");
         let is_fine = |line: &str| line.contains(": note: ") || line.starts_with("no problems");
-        assert!(said.lines().all(is_fine), "{config}\n{said}");
+        assert!(output.lines().all(is_fine), "{config}\n{output}");
     }
 }
 
@@ -93,7 +96,7 @@ fn tables(text: &str, keeps: impl Fn(&str) -> bool) -> String {
 
 /// A shell in an empty directory that runs a page's commands one at a time, and the application that they deliver to.
 struct Shell {
-    directory: tempfile::TempDir,
+    site: Site,
     application: Destination,
     /// The application's address, which replaces `localhost:3000`.
     address: SocketAddr,
@@ -106,7 +109,7 @@ impl Shell {
         let application = Destination::default();
         let address = application.listen().await.expect("an application");
         Self {
-            directory: world::directory(),
+            site: Site::for_gateway(setup::directory(), &[]),
             application,
             address,
             gateway: None,
@@ -117,16 +120,8 @@ impl Shell {
     /// Creates a shell whose application rejects every event until a command replays the parked events.
     async fn with_broken_application() -> Self {
         let shell = Self::new().await;
-        shell.application.object(|_| Some("not repaired yet"));
+        shell.application.reject_if(|_| Some("not repaired yet"));
         shell
-    }
-
-    fn read(&self, file: &str) -> String {
-        std::fs::read_to_string(self.directory.path().join(file)).expect("a file")
-    }
-
-    fn write(&self, file: &str, text: &str) {
-        std::fs::write(self.directory.path().join(file), text).expect("a file");
     }
 
     fn with_application(&self, text: &str) -> String {
@@ -136,11 +131,11 @@ impl Shell {
 
     /// Replaces the default ports that `init` wrote to `file` with free ports and with the application's port.
     fn replace_ports(&self, file: &str) {
-        let mut config = self.with_application(&self.read(file));
+        let mut config = self.with_application(&self.site.read(file));
         for usual in [":8080", ":8081", ":8082", ":8090", ":9324"] {
             config = config.replace(&format!("{usual}\""), &format!(":{}\"", port()));
         }
-        self.write(file, &config);
+        self.site.write(file, &config);
     }
 
     fn command(&self, line: &str) -> Command {
@@ -152,7 +147,7 @@ impl Shell {
             .args(["-eu", "-c", &format!("exec {line}")])
             .env("PATH", format!("{}:{path}", programs.display()))
             .env("ORDERS_SECRET", SECRET)
-            .current_dir(self.directory.path())
+            .current_dir(self.site.path())
             .stdin(Stdio::null())
             .kill_on_drop(true);
         shell
@@ -160,7 +155,7 @@ impl Shell {
 
     /// Runs a command that must succeed, and returns what it printed.
     async fn run(&self, line: &str) -> String {
-        let output = tokio::time::timeout(4 * world::DEADLINE, self.command(line).output()).await;
+        let output = tokio::time::timeout(4 * DEADLINE, self.command(line).output()).await;
         let output = output.expect("it ends").expect("bash runs");
         assert!(output.status.success(), "{line}: {output:?}");
         String::from_utf8_lossy(&output.stdout).into()
@@ -175,11 +170,11 @@ impl Shell {
                 continue;
             }
             if line.contains(" parked ") {
-                self.emptied().await;
+                self.until_drained().await;
             }
             if line.contains(" replay ") {
                 assert_eq!(self.application.calls(), 0);
-                self.application.heal();
+                self.application.recover();
             }
             printed += &self.run(line).await;
             if line.starts_with("hookgate init") {
@@ -193,30 +188,27 @@ impl Shell {
 
     /// Starts a program in the background, and waits until it is ready.
     async fn start(&mut self, line: &str) {
-        let (command, here) = (self.command(line), self.directory.path());
+        let (command, here) = (self.command(line), self.site.path());
         if line.starts_with("hookgate serve") {
-            self.gateway = Some(Gateway::spawn(command, here).await.expect("a gateway"));
+            self.gateway = Some(Gateway::launch(command, here).await);
         } else {
             self.worker = Some(Worker::spawn(command, here).await.expect("a worker"));
         }
     }
 
     /// Waits until every event has been delivered or parked.
-    async fn emptied(&self) {
+    async fn until_drained(&self) {
         let gateway = self.gateway.as_ref().expect("a running gateway");
-        until("the events have left the queue", || async {
-            gateway.events().await.expect("its events").is_empty()
-        })
-        .await;
+        gateway.until_dequeued().await;
     }
 
     /// Stops the separate worker, if there is one, and then the gateway.
     async fn stop(&mut self) {
         if let Some(worker) = self.worker.take() {
-            assert!(worker.terminate().await.expect("it ends").success());
+            worker.stop().await;
         }
         let gateway = self.gateway.take().expect("a running gateway");
-        assert!(gateway.terminate().await.expect("it ends").success());
+        gateway.stop().await;
     }
 
     /// Asserts that the application has accepted exactly one event, and that it came from `source`.
@@ -239,7 +231,7 @@ async fn three_commands_bring_an_event_to_the_application() {
         assert_eq!(lines, QUICK_START);
         let mut shell = Shell::new().await;
         shell.follow(&lines).await;
-        shell.emptied().await;
+        shell.until_drained().await;
         shell.assert_one_event_from("acme/stripe");
         shell.stop().await;
     }
@@ -249,10 +241,7 @@ async fn three_commands_bring_an_event_to_the_application() {
 async fn park_and_replay(lines: &[&str], source: &str) {
     let mut shell = Shell::with_broken_application().await;
     let printed = shell.follow(lines).await;
-    assert!(
-        printed.contains("422 Unprocessable Entity: not repaired yet"),
-        "{printed}"
-    );
+    assert_contains(&printed, "422 Unprocessable Entity: not repaired yet");
     assert!(printed.ends_with("1 of 1 key unparked\n"), "{printed}");
     shell.assert_one_event_from(source);
     shell.stop().await;
@@ -275,19 +264,19 @@ async fn events_that_the_separate_worker_parked_are_replayed_in_order_after_the_
     shell
         .follow(&["hookgate init", "hookgate-worker init"])
         .await;
-    let before = shell.read("hookgate.toml") + &world::orders("acme", "orders", "ORDERS_SECRET");
-    shell.write("hookgate.toml", &before);
+    let before =
+        shell.site.read("hookgate.toml") + &setup::orders("acme", "orders", "ORDERS_SECRET");
+    shell.site.write("hookgate.toml", &before);
     shell
         .follow(&["hookgate serve &", "hookgate-worker run &"])
         .await;
     let ingress = shell.gateway.as_ref().expect("a gateway").ingress;
     let ids = ["e1", "e2", "e3"];
     for id in ids {
-        let order = world::order("acme/orders", SECRET, id, "ann", "");
-        let answer = Connection::to(ingress).deliver(&order).await;
-        assert_eq!(answer.expect("a response").status, 202);
+        let order = setup::order("acme/orders", SECRET, id, "ann", "");
+        assert_eq!(Connection::to(ingress).send(&order).await.status, 202);
     }
-    shell.emptied().await;
+    shell.until_drained().await;
     shell.stop().await;
 
     let guide = section(UPGRADING, "Moving to the single program");
@@ -295,19 +284,21 @@ async fn events_that_the_separate_worker_parked_are_replayed_in_order_after_the_
         .lines()
         .find(|line| line.ends_with("| Copy unchanged |"))
         .expect("the sections to copy");
-    let of_worker = tables(&shell.read("worker.toml"), |header| {
+    let of_worker = tables(&shell.site.read("worker.toml"), |header| {
         let name = header.trim_matches(['[', ']']).split('.').next();
         copied.contains(&format!("[{}]", name.unwrap_or_default()))
     });
     assert!(guide.contains("remove `[queue.listen]`"));
     let of_gateway = tables(&before, |header| header != "[queue.listen]");
-    shell.write("hookgate.toml", &(of_gateway + &of_worker));
+    shell
+        .site
+        .write("hookgate.toml", &(of_gateway + &of_worker));
     for file in ["worker.toml", "worker.key"] {
-        std::fs::remove_file(shell.directory.path().join(file)).expect("a file");
+        std::fs::remove_file(shell.site.path().join(file)).expect("a file");
     }
 
     let printed = shell.follow(&commands(guide)).await;
-    assert!(printed.contains("acme.orders.ann"), "{printed}");
+    assert_contains(&printed, "acme.orders.ann");
     assert!(printed.ends_with("1 of 1 key unparked\n"), "{printed}");
     let expected = ids.map(|id| format!("/acme/orders {id}"));
     assert_eq!(shell.application.called(), expected);
@@ -323,7 +314,9 @@ async fn the_onboarding_guide_brings_an_event_of_a_new_tenant_to_the_application
         .concat()
         .replace("127.0.0.1:8080", &gateway.ingress.to_string())
         .replace("127.0.0.1:8082", &gateway.api.expect("the API").to_string());
-    shell.write("onboard.sh", &shell.with_application(&script));
+    shell
+        .site
+        .write("onboard.sh", shell.with_application(&script));
     let output = shell
         .command("bash -eu onboard.sh")
         .env("NO_PROXY", "*")
@@ -336,10 +329,9 @@ async fn the_onboarding_guide_brings_an_event_of_a_new_tenant_to_the_application
 
     let function = script.lines().next().expect("the function `api`");
     let operations = blocks(section(MANAGEMENT_API, "Operate a tenant"), "sh");
-    shell.write(
-        "operate.sh",
-        &format!("{function}\n{}", operations.concat()),
-    );
+    shell
+        .site
+        .write("operate.sh", format!("{function}\n{}", operations.concat()));
     let mut command = shell.command("bash -eu operate.sh");
     let output = command
         .env("NO_PROXY", "*")
@@ -366,7 +358,7 @@ async fn the_demo_prints_the_lines_that_are_quoted_and_leaves_nothing_behind() {
     let plugins = MAKEFILE
         .lines()
         .find_map(|line| line.strip_prefix("DEMO := "));
-    let directory = world::directory();
+    let directory = setup::directory();
     let plugins = plugins.expect("the demo's plugins");
     let (output, printed) = demo(&gateway::built("demo"), plugins, directory.path()).await;
     assert!(output.status.success(), "{printed}");
@@ -393,14 +385,14 @@ async fn the_demo_prints_the_lines_that_are_quoted_and_leaves_nothing_behind() {
 }
 
 #[tokio::test]
-async fn a_demo_that_gets_a_wrong_answer_fails_and_keeps_its_logs() {
-    let directory = world::directory();
+async fn a_demo_that_gets_a_wrong_response_fails_and_keeps_its_logs() {
+    let directory = setup::directory();
     // The demo runs the binaries in its own directory. This wrapper gives the gateway a broken Stripe plugin, so that
     // source responds with 503.
     let prepare = r#"cp "$0/demo" . && ln -s "$0/hookgate-worker" . &&
         printf '#!/bin/sh\nmkdir -p plugins; : >plugins/stripe.wasm; exec "%s/hookgate" "$@"\n' "$0" >hookgate &&
         chmod +x hookgate"#;
-    let programs = world::directory();
+    let programs = setup::directory();
     let mut shell = Command::new("sh");
     shell.args(["-c", prepare]).current_dir(programs.path());
     let built = gateway::built("demo").with_file_name("");
@@ -408,10 +400,8 @@ async fn a_demo_that_gets_a_wrong_answer_fails_and_keeps_its_logs() {
     let program = programs.path().join("demo");
     let (output, printed) = demo(&program, "github hmac", directory.path()).await;
     assert_eq!(output.status.code(), Some(1), "{printed}");
-    assert!(
-        printed.contains("503  <-- unexpected") && printed.contains("\nFAILED: "),
-        "{printed}"
-    );
+    assert_contains(&printed, "503  <-- unexpected");
+    assert_contains(&printed, "\nFAILED: ");
     let (_, kept) = printed
         .split_once("hint: logs and data are in ")
         .expect("a hint");

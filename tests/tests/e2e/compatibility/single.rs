@@ -1,11 +1,6 @@
 //! Tests that this build takes over the stores of an earlier release's `hookgate serve`: the queue and claims, backlogs,
 //! parked keys, the history, the control store, large bodies and the spill.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "a failure in a helper is a failure of the test"
-)]
-
 mod installation;
 mod record;
 
@@ -13,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 
 use hookgate_tests::http_server::RecordedRequest;
+use hookgate_tests::poll::{until, until_zero};
 use hookgate_tests::{gateway, sign, worker};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
@@ -23,7 +19,7 @@ use super::deployment::{ParkingStore, SECRETS, describe_request, read_json, rele
 use super::remote_store::RemoteStore;
 use super::upgrade::assert_keeps;
 use super::{copy, files, openapi};
-use crate::world::{self, until_zero};
+use crate::setup;
 
 /// The directories of `tests/compatibility` that have fixtures of the single program.
 const RELEASES: [&str; 1] = ["75e5b73"];
@@ -197,16 +193,16 @@ async fn takes_over(release: &str, store: ParkingStore, archive: &str) {
         response,
     } in &state.events
     {
-        let answer = site.send(source, id).await;
-        assert_eq!((answer.status, answer.duplicate), (200, true), "{id}");
+        let reply = site.send(source, id).await;
+        assert_eq!((reply.status, reply.duplicate), (200, true), "{id}");
         assert_eq!(
-            &serde_json::from_slice::<Value>(&answer.body).unwrap(),
+            &serde_json::from_slice::<Value>(&reply.body).unwrap(),
             response
         );
     }
     // Some metrics appear only after a periodic task has run.
     for name in state.metrics.difference(&site.metrics().await) {
-        world::until(name, || async { site.metrics().await.contains(name) }).await;
+        until(name, || async { site.metrics().await.contains(name) }).await;
     }
 }
 
@@ -218,7 +214,7 @@ async fn embedded_stores_are_taken_over_after_a_kill() {
 }
 
 #[tokio::test]
-async fn a_backup_is_restored_whole() {
+async fn a_backup_is_restored_intact() {
     for release in RELEASES {
         takes_over(release, ParkingStore::File, BACKUP).await;
     }
@@ -252,7 +248,7 @@ async fn the_management_api_has_no_breaking_change() {
 #[tokio::test]
 async fn configurations_with_every_key_are_accepted() {
     for release in RELEASES {
-        let directory = world::directory();
+        let directory = setup::directory();
         let path = directory.path();
         copy(&release_directory(release).join("configurations"), path);
         let configurations = files(path);

@@ -7,10 +7,10 @@ use hookgate_backends::aws::Aws;
 use hookgate_backends::s3::S3Server;
 use hookgate_tests::gateway::Gateway;
 use hookgate_tests::http_server::MockServer;
-use hookgate_tests::wait::PATIENCE;
+use hookgate_tests::wait::STEP_TIMEOUT;
 use tokio::process::Command;
 
-use super::site::{ENVIRONMENT, Site};
+use super::site::{AppSite, ENVIRONMENT};
 use crate::consume::client::Consumer;
 
 /// Returns the endpoint of the S3 server that tests share. Each test uses its own prefix.
@@ -49,7 +49,7 @@ pub async fn in_sqs(aws: &Aws, name: &str) -> (String, Consumer) {
         "aws = {{ region = 'eu-central-1', endpoint = 'http://{address}' }}\nqueue.kind = 'sqs'\nqueue.sqs.url = '{}'",
         queue.url
     );
-    let site = Site::new(&[&settings]).await;
+    let site = AppSite::new(&[&settings]).await;
     site.run("dev create-tables").await;
     (settings, queue)
 }
@@ -80,7 +80,7 @@ pub fn python(queue: &Consumer) -> Command {
 
 /// Runs a command that must succeed, and returns its standard output.
 pub async fn output_of(command: &mut Command) -> Vec<u8> {
-    let output = tokio::time::timeout(PATIENCE, command.output())
+    let output = tokio::time::timeout(STEP_TIMEOUT, command.output())
         .await
         .unwrap()
         .unwrap();

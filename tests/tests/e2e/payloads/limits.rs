@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use hookgate_tests::http_server::MockServer;
+use hookgate_tests::poll::until;
 use hookgate_tests::raw;
 use http_body_util::Full;
 use hyper::client::conn::http2;
@@ -16,7 +17,7 @@ const MIB: usize = 1 << 20;
 
 #[tokio::test]
 async fn each_source_has_its_own_max_body() {
-    let site = Site::new(&[DIRECTORY, "tenants.acme.sources.events.max_body = '2MiB'"]).await;
+    let site = AppSite::new(&[DIRECTORY, "tenants.acme.sources.events.max_body = '2MiB'"]).await;
     let gateway = site.serve().await;
     accept(&gateway, &event("a1", &vec![b'x'; 2 * MIB])).await;
     accept(&gateway, &github("a2", 2 * MIB + 1)).await;
@@ -25,21 +26,21 @@ async fn each_source_has_its_own_max_body() {
             "POST /in/acme/{source} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\
              Expect: 100-continue\r\nContent-Length: {length}\r\n\r\n"
         );
-        let answer = raw::exchange(gateway.ingress, head.as_bytes()).await;
-        assert_eq!(answer.unwrap().status, 413, "{source}");
+        let response = raw::exchange(gateway.ingress, head.as_bytes()).await;
+        assert_eq!(response.unwrap().status, 413, "{source}");
     }
 }
 
 #[tokio::test]
 async fn without_a_payload_store_an_event_too_large_for_the_queue_gets_413() {
-    let site = Site::new(&[SMALL_QUEUE]).await;
+    let site = AppSite::new(&[SMALL_QUEUE]).await;
     let gateway = site.serve().await;
     assert_eq!(status(&gateway, &large_event("a1")).await, Some(413));
 }
 
 #[tokio::test]
 async fn a_burst_of_twice_the_memory_budget_is_accepted_within_the_budget() {
-    let site = Site::new(&[DIRECTORY, "server.memory_budget = '32MiB'"]).await;
+    let site = AppSite::new(&[DIRECTORY, "server.memory_budget = '32MiB'"]).await;
     let gateway = site.serve().await;
     accept(&gateway, &github("warm-up", 2 * MIB)).await;
     let mut requests: Vec<_> = (0..32).map(|n| github(&format!("a{n}"), 2 * MIB)).collect();
@@ -56,13 +57,13 @@ async fn a_burst_of_twice_the_memory_budget_is_accepted_within_the_budget() {
         peak = peak.max(gateway.memory().unwrap());
     }
     assert!(peak - before < 32 * MIB, "from {before} to {peak} bytes");
-    site.holds("spill", 0).await;
+    site.until_objects("spill", 0).await;
     assert_eq!(queued(&gateway).await.len(), 34);
 }
 
 #[tokio::test]
 async fn large_bodies_on_one_http2_connection_wait_for_memory_together() {
-    let site = Site::new(&[DIRECTORY, "server.memory_budget = '32MiB'"]).await;
+    let site = AppSite::new(&[DIRECTORY, "server.memory_budget = '32MiB'"]).await;
     let gateway = site.serve().await;
     let stream = tokio::net::TcpStream::connect(gateway.ingress)
         .await
@@ -88,7 +89,7 @@ async fn large_bodies_on_one_http2_connection_wait_for_memory_together() {
 }
 
 #[tokio::test]
-async fn a_destination_that_hangs_holds_only_half_of_the_workers_memory() {
+async fn a_hanging_destination_uses_only_half_of_the_workers_memory() {
     let hanging = MockServer::start(|_| None).await.unwrap();
     let settings = DELIVER.replace(
         "{ to =",
@@ -98,7 +99,7 @@ async fn a_destination_that_hangs_holds_only_half_of_the_workers_memory() {
         "tenants.acme.destinations.slow = {{ url = 'http://{}/', allow_private = true, timeout = '10m' }}",
         hanging.address
     );
-    let site = Site::new(&[
+    let site = AppSite::new(&[
         DIRECTORY,
         &settings,
         &slow,

@@ -13,19 +13,19 @@ use super::*;
 use crate::consume::client::Consumer;
 
 /// A private queue and claim store, and the site whose payload directory all gateways share.
-struct Deployment {
+struct OutageFixture {
     aws: Aws,
     redis: Redis,
     queue: Consumer,
-    site: Site,
+    site: AppSite,
     settings: String,
 }
 
-impl Deployment {
+impl OutageFixture {
     async fn start() -> Self {
         let (aws, redis) = (Aws::start().unwrap(), Redis::start(&[]).unwrap());
         let (sqs, queue) = in_sqs(&aws, "events").await;
-        let site = Site::new(&[]).await;
+        let site = AppSite::new(&[]).await;
         let settings = format!(
             "{sqs}\n{SPILL}\nstore = {{ kind = 'redis', redis.nodes = ['{}'] }}\npayloads.directory = '{}/payloads'",
             redis.url(),
@@ -54,9 +54,9 @@ impl Deployment {
 
     /// Waits for the spill to drain. The queue must then hold each of these events once, in order within its key.
     async fn drains(&self, expected: &[String]) {
-        self.site.holds("spill", 0).await;
+        self.site.until_objects("spill", 0).await;
         assert_eq!(by_key(self.queue.drain().await), expected);
-        world::tell_tally([expected.len(), 0, 0]);
+        setup::report_totals([expected.len(), 0, 0]);
     }
 }
 
@@ -76,7 +76,7 @@ async fn send_for(gateway: &Gateway, key: char, duration: Duration) -> Vec<Strin
 #[tokio::test]
 async fn every_event_of_an_outage_is_accepted_and_two_gateways_drain_it_once() {
     let seconds = std::env::var("OUTAGE_SECONDS").map_or(4, |seconds| seconds.parse().unwrap());
-    let deployment = Deployment::start().await;
+    let deployment = OutageFixture::start().await;
     let (first, second) = (deployment.serve("").await, deployment.serve("").await);
     deployment.signal(Signal::STOP);
     let senders = [(&first, 'a'), (&first, 'b'), (&second, 'c'), (&second, 'd')];
@@ -85,12 +85,12 @@ async fn every_event_of_an_outage_is_accepted_and_two_gateways_drain_it_once() {
     accept(&second, &small_event("a1")).await;
     // Both gateways know every spilled event, including the duplicate, before either can drain one.
     for gateway in [&first, &second] {
-        shows(
-            gateway,
-            "hookgate_spill_events",
-            i64::try_from(sent.len() + 1).unwrap(),
-        )
-        .await;
+        gateway
+            .until_metric(
+                "hookgate_spill_events",
+                i64::try_from(sent.len() + 1).unwrap(),
+            )
+            .await;
     }
     deployment.signal(Signal::CONT);
     accept(&second, &small_event("d-last")).await;
@@ -100,25 +100,25 @@ async fn every_event_of_an_outage_is_accepted_and_two_gateways_drain_it_once() {
 
 #[tokio::test]
 async fn kills_during_and_after_an_outage_lose_no_accepted_event() {
-    let deployment = Deployment::start().await;
+    let deployment = OutageFixture::start().await;
     let mut senders = Vec::new();
-    for (key, place) in [
+    for (key, point) in [
         ('a', "before-spill"),
         ('b', "before-rename"),
         ('c', "after-spill"),
     ] {
-        let doomed = deployment.serve(&format!("{place}=4*off->return")).await;
+        let victim = deployment.serve(&format!("{point}=4*off->return")).await;
         senders.push(async move {
-            let (mut ids, unanswered) = send_until_killed(doomed, key, small_event).await;
-            ids.extend((place == "after-spill").then_some(unanswered));
+            let (mut ids, unanswered) = send_until_killed(victim, key, small_event).await;
+            ids.extend((point == "after-spill").then_some(unanswered));
             ids
         });
     }
     deployment.signal(Signal::STOP);
     let written = join_all(senders).await.concat();
     deployment.signal(Signal::CONT);
-    for place in ["before-unspill", "after-unspill"] {
-        deployment.site.killed_at(place).await;
+    for point in ["before-unspill", "after-unspill"] {
+        deployment.site.killed_at(point).await;
     }
     let _gateway = deployment.serve("").await;
     deployment.drains(&written).await;
@@ -126,7 +126,7 @@ async fn kills_during_and_after_an_outage_lose_no_accepted_event() {
 
 #[tokio::test]
 async fn a_gateway_that_starts_during_an_outage_is_ready_and_spills() {
-    let deployment = Deployment::start().await;
+    let deployment = OutageFixture::start().await;
     deployment.signal(Signal::STOP);
     let gateway = deployment.serve("").await;
     let readiness = hookgate::http::client::get(gateway.admin, "/readyz").await;

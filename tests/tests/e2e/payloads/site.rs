@@ -2,20 +2,22 @@
 
 use std::fs;
 use std::os::unix::process::ExitStatusExt as _;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, Ordering};
 
 use hookgate_backends::s3::S3Server;
-use hookgate_tests::gateway::{self, Gateway};
+use hookgate_tests::cli;
+use hookgate_tests::files;
+use hookgate_tests::gateway::Gateway;
 use hookgate_tests::http_server::MockServer;
+use hookgate_tests::poll::{until, until_within};
 use hookgate_tests::provider::Signed;
-use hookgate_tests::wait::PATIENCE;
-use tempfile::TempDir;
-use tokio::process::Command;
+use hookgate_tests::site::Site;
+use hookgate_tests::wait::STEP_TIMEOUT;
 use tokio::time::timeout;
 
-use crate::world::{self, PLUGIN_CACHE, until, until_within};
+use crate::setup::{self, PLUGIN_CACHE};
 
 pub const SECRET: &str = "a secret of the provider";
 
@@ -41,31 +43,36 @@ tenants.acme.sources.events.options = { header = 'X-Proof', id = 'header:X-Id', 
 ";
 
 /// A configuration with the sources `acme/github` and `acme/events`.
-pub struct Site {
-    directory: TempDir,
+pub struct AppSite {
+    site: Site,
     pub application: MockServer,
     response: Arc<AtomicU16>,
 }
 
-impl Site {
+impl std::ops::Deref for AppSite {
+    type Target = Site;
+
+    fn deref(&self) -> &Site {
+        &self.site
+    }
+}
+
+impl AppSite {
     pub async fn new(settings: &[&str]) -> Self {
-        let response = Arc::new(AtomicU16::new(200));
-        let shared = Arc::clone(&response);
-        let application =
-            MockServer::start(move |_| Some((shared.load(Ordering::SeqCst), String::new())));
+        let (application, response) = MockServer::switchable(200).await;
         let site = Self {
-            directory: world::directory(),
-            application: application.await.unwrap(),
+            site: Site::for_gateway(setup::directory(), &ENVIRONMENT),
+            application,
             response,
         };
-        world::configure(site.path(), "").unwrap();
+        setup::configure(site.path(), "").unwrap();
         site.configure(settings);
         site
     }
 
     /// Replaces the settings for the next start. The listeners get new ports.
     pub fn configure(&self, settings: &[&str]) {
-        let [admin, queue] = [world::port(), world::port()].map(|port| format!("127.0.0.1:{port}"));
+        let [admin, queue] = [setup::port(), setup::port()].map(|port| format!("127.0.0.1:{port}"));
         let settings = settings
             .join("\n")
             .replace("@QUEUE@", &queue)
@@ -74,10 +81,6 @@ impl Site {
             "{BASE}admin.listen = '{admin}'\nplugins.cache = '{PLUGIN_CACHE}'\n{settings}\n"
         );
         fs::write(self.path().join("hookgate.toml"), config).unwrap();
-    }
-
-    pub fn path(&self) -> &Path {
-        self.directory.path()
     }
 
     /// Returns the application's URL.
@@ -97,8 +100,7 @@ impl Site {
     pub async fn serve_with(&self, failpoints: &str) -> Gateway {
         let mut command = self.command("serve");
         command.env("FAILPOINTS", failpoints);
-        let started = Box::pin(Gateway::spawn(command, self.path())).await;
-        started.unwrap_or_else(|error| panic!("{error}"))
+        Gateway::launch(command, self.path()).await
     }
 
     /// Kills a gateway and starts another with these settings.
@@ -109,31 +111,20 @@ impl Site {
     }
 
     /// Runs a gateway until it is killed at a fail point, which may happen before it is ready.
-    pub async fn killed_at(&self, place: &str) {
+    pub async fn killed_at(&self, point: &str) {
         let mut command = self.command("serve");
-        command.env("FAILPOINTS", format!("{place}=return"));
-        let output = timeout(PATIENCE, command.output())
+        command.env("FAILPOINTS", format!("{point}=return"));
+        let output = timeout(STEP_TIMEOUT, command.output())
             .await
-            .expect(place)
+            .expect(point)
             .unwrap();
-        assert_eq!(output.status.signal(), Some(9), "{place}: {output:?}");
-    }
-
-    pub fn command(&self, arguments: &str) -> Command {
-        let mut command = gateway::command(self.path());
-        command.args(arguments.split(' ')).envs(ENVIRONMENT);
-        command
+        assert_eq!(output.status.signal(), Some(9), "{point}: {output:?}");
     }
 
     /// Runs a `hookgate` command. Returns whether it succeeded, and all that it printed.
     pub async fn try_run(&self, arguments: &str) -> (bool, String) {
-        let mut command = self.command(arguments);
-        let output = timeout(PATIENCE, command.output())
-            .await
-            .expect(arguments)
-            .unwrap();
-        let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-        (output.status.success(), text)
+        let output = cli::run_within(STEP_TIMEOUT, &mut self.command(arguments)).await;
+        (output.code == Some(0), output.text())
     }
 
     /// Runs a command that must succeed.
@@ -145,8 +136,8 @@ impl Site {
 
     /// Repeats a command until its output contains `part`.
     pub async fn prints(&self, arguments: &str, part: &str) {
-        let what = format!("`{arguments}` prints {part:.80}");
-        until(&what, async || {
+        let description = format!("`{arguments}` prints {part:.80}");
+        until(&description, async || {
             self.try_run(arguments).await.1.contains(part)
         })
         .await;
@@ -154,36 +145,33 @@ impl Site {
 
     /// Waits until the application has received exactly this event's body at least `times` times.
     pub async fn receives(&self, event: &Signed, times: usize) {
-        until_within(PATIENCE, "the application receives the body", async || {
-            let requests = self.application.requests();
-            requests
-                .iter()
-                .filter(|request| request.body == event.body)
-                .count()
-                >= times
-        })
+        until_within(
+            STEP_TIMEOUT,
+            "the application receives the body",
+            async || {
+                let requests = self.application.requests();
+                requests
+                    .iter()
+                    .filter(|request| request.body == event.body)
+                    .count()
+                    >= times
+            },
+        )
         .await;
     }
 
     /// Returns the files in an area of the payload directory, such as `large`, sorted by path.
     pub fn objects(&self, area: &str) -> Vec<PathBuf> {
-        let mut files = Vec::new();
-        let mut pending = vec![self.path().join("payloads").join(area)];
-        while let Some(path) = pending.pop() {
-            if let Ok(entries) = fs::read_dir(&path) {
-                pending.extend(entries.flatten().map(|entry| entry.path()));
-            } else if path.is_file() {
-                files.push(path);
-            }
-        }
-        files.sort();
-        files
+        files::walk(&self.path().join("payloads").join(area))
     }
 
     /// Waits until an area of the payload directory has `count` files.
-    pub async fn holds(&self, area: &str, count: usize) {
-        let what = format!("{area}/ has {count} objects");
-        until_within(PATIENCE, &what, async || self.objects(area).len() == count).await;
+    pub async fn until_objects(&self, area: &str, count: usize) {
+        let description = format!("{area}/ has {count} objects");
+        until_within(STEP_TIMEOUT, &description, async || {
+            self.objects(area).len() == count
+        })
+        .await;
     }
 
     /// Prevents the early removal of the objects in `large/`, as a backup would.
@@ -199,18 +187,6 @@ impl Site {
         assert!(!objects.is_empty());
         for object in objects {
             fs::remove_file(object).unwrap();
-        }
-    }
-}
-
-impl Drop for Site {
-    #[allow(clippy::print_stderr, reason = "the log of a test that fails")]
-    fn drop(&mut self) {
-        if std::thread::panicking() {
-            let log = fs::read_to_string(self.path().join("log")).unwrap_or_default();
-            let lines: Vec<_> = log.lines().collect();
-            let last = &lines[lines.len().saturating_sub(20)..];
-            eprintln!("the end of the log:\n{}", last.join("\n"));
         }
     }
 }

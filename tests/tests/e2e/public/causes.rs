@@ -3,15 +3,19 @@
 
 use data_encoding::{BASE64, BASE64URL_NOPAD, HEXLOWER};
 use hookgate_process::clock::{Clock as _, SystemClock};
-use hookgate_tests::gateway::{self, Gateway};
+use hookgate_tests::assert::assert_contains;
+use hookgate_tests::gateway::Gateway;
+use hookgate_tests::gateway::{self};
 use hookgate_tests::provider::Signed;
 use hookgate_tests::raw;
+use hookgate_tests::sign;
 use hookgate_tests::sign::{hmac_sha256_base64, hmac_sha256_hex};
 use hookgate_tests::site::Site;
 use ring::hmac;
 
-use super::{JSON, KEY, context, deliver, github, messages, now, post, site, start};
-use crate::world;
+use super::rejection_log::RejectionLog;
+use super::{JSON, KEY, context, github, messages, post, site};
+use crate::setup;
 
 const FORM: (&str, &str) = ("Content-Type", "application/x-www-form-urlencoded");
 const BODY: &str = r#"{"id":"e1","event_id":"e1","action":{"id":"a1"}}"#;
@@ -20,44 +24,12 @@ const BODY: &str = r#"{"id":"e1","event_id":"e1","action":{"id":"a1"}}"#;
 fn sources(all: &[(&str, &str, &str)]) -> Site {
     let add = |site: Site, (name, plugin, lines): &(&str, &str, &str)| {
         site.source(name, plugin, &[("secret", KEY.as_bytes())], lines)
-            .unwrap()
     };
     all.iter().fold(site(), add)
 }
 
-/// Reads the log lines about rejected deliveries from a site's log, in order.
-pub(super) struct Refusals<'a> {
-    site: &'a Site,
-    seen: usize,
-}
-
-impl<'a> Refusals<'a> {
-    pub(super) fn of(site: &'a Site) -> Self {
-        Self { site, seen: 0 }
-    }
-
-    /// Waits for the next rejection to be logged and returns its line.
-    pub(super) async fn next(&mut self) -> String {
-        let (site, seen) = (self.site, self.seen);
-        let line = || {
-            let log = site.log().unwrap();
-            assert!(!log.contains(KEY), "{log}");
-            let whole = log
-                .split_inclusive('\n')
-                .filter(|line| line.ends_with('\n'));
-            let is_refusal =
-                |line: &&str| line.contains(": rejected ") || line.contains(" refused ");
-            whole.filter(is_refusal).nth(seen).map(str::to_owned)
-        };
-        world::until("a refusal's line", async || line().is_some()).await;
-        self.seen += 1;
-        line().unwrap()
-    }
-}
-
 fn hmac_sha1(text: &str) -> Vec<u8> {
-    let key = hmac::Key::new(hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY, KEY.as_bytes());
-    hmac::sign(&key, text.as_bytes()).as_ref().to_vec()
+    sign::hmac_sha1(KEY.as_bytes(), &[text.as_bytes()])
 }
 
 /// Returns a delivery from a provider that signs `url`. `to` is the source's name, followed by the rest of the request
@@ -91,7 +63,7 @@ fn signing(plugin: &str, url: &str, to: &str) -> Signed {
 
 /// From anymail/django-anymail#48 and Twilio's page on connection overrides.
 #[tokio::test]
-async fn a_public_url_is_used_as_the_provider_was_told_it() {
+async fn a_public_url_is_used_exactly_as_configured() {
     // Each case has the suffix of the configured `public_url`, of the URL that the provider signs, and of the request
     // target that arrives.
     let ends = [
@@ -107,52 +79,52 @@ async fn a_public_url_is_used_as_the_provider_was_told_it() {
         ("#rc=3&rp=all", "?step=2", "?step=2"),
     ];
     // Twilio never retries, so `check` expects a payload store.
-    let mut site = Site::new(&format!("payloads = {{}}\n{}", world::head())).unwrap();
+    let mut site = Site::new(&format!("payloads = {{}}\n{}", setup::head()));
     let mut deliveries = Vec::new();
     for plugin in ["square", "twilio", "mandrill", "trello"] {
-        for (number, (told, called, came)) in ends.iter().enumerate() {
+        for (number, (reported, called, result)) in ends.iter().enumerate() {
             let name = format!("{plugin}-{number}");
             let url = format!("https://hooks.example.test/in/acme/{name}");
             let (secret, line) = (
                 [("secret", KEY.as_bytes())],
-                format!("public_url = \"{url}{told}\""),
+                format!("public_url = \"{url}{reported}\""),
             );
-            site = site.source(&name, plugin, &secret, &line).unwrap();
-            deliveries.push(signing(plugin, &(url + called), &(name + came)));
+            site = site.source(&name, plugin, &secret, &line);
+            deliveries.push(signing(plugin, &(url + called), &(name + result)));
         }
     }
-    let (is_good, said) = site.check().await.unwrap();
-    assert!(is_good && !said.contains("warning"), "{said}");
-    assert!(
-        said.contains("note: tenants.acme.sources.twilio-7.public_url: providers do not send"),
-        "{said}"
+    let (is_good, output) = site.check().await;
+    assert!(is_good && !output.contains("warning"), "{output}");
+    assert_contains(
+        &output,
+        "note: tenants.acme.sources.twilio-7.public_url: providers do not send",
     );
-    let gateway = start(&site).await;
+    let gateway = site.serve().await;
     for delivery in &deliveries {
-        let status = deliver(&gateway, delivery).await.status;
+        let status = gateway.status_of(delivery).await;
         assert!(matches!(status, 200 | 202), "{status}: {delivery:?}");
     }
 }
 
 #[tokio::test]
-async fn a_replay_with_the_told_query_in_another_order_is_a_duplicate() {
+async fn a_replay_with_the_configured_query_reordered_is_a_duplicate() {
     let url = "https://h.test/a?b=2&a=1&c=3";
     let site = sources(&[("s", "square", &format!("public_url = \"{url}\""))]);
-    let gateway = start(&site).await;
+    let gateway = site.serve().await;
     for (query, status) in [
         ("b=2&a=1&c=3", 202),
         ("a=1&b=2&c=3", 200),
         ("c=3&a=1&b=2", 200),
     ] {
         let delivery = signing("square", url, &format!("s?{query}"));
-        assert_eq!(deliver(&gateway, &delivery).await.status, status, "{query}");
+        assert_eq!(gateway.status_of(&delivery).await, status, "{query}");
     }
     assert_eq!(messages(&gateway, "s").await.len(), 1);
 }
 
 /// From chobbledotcom/tickets#381 (another scheme, host or path) and hookdeck/webhook-skills#176 (a proxy adds a slash).
 #[tokio::test]
-async fn a_url_that_was_signed_otherwise_is_named_with_the_one_that_fits() {
+async fn a_url_that_was_signed_otherwise_is_named_with_the_one_that_matches() {
     // Each row has the source's URL, the request path after the source's name, the signed URL, and the attempted and
     // matching URLs as they are logged.
     let rows = [
@@ -206,21 +178,19 @@ async fn a_url_that_was_signed_otherwise_is_named_with_the_one_that_fits() {
                 format!("{plugin}-{number}"),
                 format!("public_url = \"{}\"", row.0),
             );
-            site = site
-                .source(&name, plugin, &[("secret", KEY.as_bytes())], &line)
-                .unwrap();
+            site = site.source(&name, plugin, &[("secret", KEY.as_bytes())], &line);
             cases.push((name, plugin, row));
         }
     }
-    let (gateway, mut refusals) = (start(&site).await, Refusals::of(&site));
-    for (name, plugin, (_, rest, signed, tried, fits)) in cases {
+    let (gateway, mut rejections) = (site.serve().await, RejectionLog::of(&site));
+    for (name, plugin, (_, rest, signed, tried, is_expected)) in cases {
         let delivery = signing(plugin, signed, &format!("{name}{rest}"));
-        assert_eq!(deliver(&gateway, &delivery).await.status, 401, "{name}");
-        let line = refusals.next().await;
-        let says = format!("url=\"{tried}\" would_fit=\"with the URL {fits}\"");
-        assert!(line.contains(&says), "{line}");
+        assert_eq!(gateway.status_of(&delivery).await, 401, "{name}");
+        let line = rejections.next().await;
+        let message = format!("url=\"{tried}\" would_fit=\"with the URL {is_expected}\"");
+        assert_contains(&line, &message);
     }
-    let log = site.log().unwrap();
+    let log = site.log();
     assert!(!log.contains("hush"), "{log}");
 }
 
@@ -229,7 +199,7 @@ async fn a_url_that_was_signed_otherwise_is_named_with_the_one_that_fits() {
 #[tokio::test]
 async fn a_path_that_a_proxy_changed_is_logged_with_the_route_that_it_names() {
     let site = sources(&[("s", "github", "")]);
-    let (gateway, mut refusals) = (start(&site).await, Refusals::of(&site));
+    let (gateway, mut rejections) = (site.serve().await, RejectionLog::of(&site));
     let near = " near=\"/in/acme/s\"";
     for (path, near) in [
         ("/prod/in/acme/s", near),
@@ -238,9 +208,9 @@ async fn a_path_that_a_proxy_changed_is_logged_with_the_route_that_it_names() {
         ("/in/acme/githb", ""),
     ] {
         let request = raw::request("POST", &format!("{path}?key=hush"), &[JSON], b"{}");
-        let answer = raw::exchange(gateway.ingress, &request).await.unwrap();
-        assert_eq!(answer.status, 404);
-        let line = refusals.next().await;
+        let response = raw::exchange(gateway.ingress, &request).await.unwrap();
+        assert_eq!(response.status, 404);
+        let line = rejections.next().await;
         assert!(
             line.ends_with(&format!(" path=\"{path}\"{near}\n")),
             "{line}"
@@ -250,7 +220,7 @@ async fn a_path_that_a_proxy_changed_is_logged_with_the_route_that_it_names() {
 
 /// From slackapi/bolt-python#195: a wrong clock is the last cause that people check.
 #[tokio::test]
-async fn a_clock_that_is_far_off_is_told_by_how_much_and_which_way() {
+async fn clock_skew_is_logged_with_its_size_and_direction() {
     let timed = "options.header = \"X-Sig\"\noptions.timestamp = \"header:X-Time\"\noptions.signed = \"{timestamp}.{body}\"\n";
     let brief = format!("{timed}options.max_age = \"60\"");
     let jwt = "options.token = \"header:X-Sig\"\noptions.algorithms = \"HS256\"";
@@ -260,7 +230,7 @@ async fn a_clock_that_is_far_off_is_told_by_how_much_and_which_way() {
         ("brief", "hmac", &brief),
         ("jwt", "jwt", jwt),
     ]);
-    let (gateway, mut refusals) = (start(&site).await, Refusals::of(&site));
+    let (gateway, mut rejections) = (site.serve().await, RejectionLog::of(&site));
     let now = SystemClock.wall_ms() / 1000;
     let mac = |at: u64| hmac_sha256_hex(KEY, &[format!("{at}.{BODY}").as_bytes()]);
     let stripe = |at| {
@@ -293,7 +263,7 @@ async fn a_clock_that_is_far_off_is_told_by_how_much_and_which_way() {
         post("jwt", &[("X-Sig", &token)], BODY)
     };
     // The logged differences start with `36` as long as the test takes less than 50 s.
-    for (delivery, says) in [
+    for (delivery, message) in [
         (stripe(now + 3650), ["signed 36", " s in the future"]),
         (stripe(now - 3650), ["signed 36", " s ago"]),
         (
@@ -313,18 +283,18 @@ async fn a_clock_that_is_far_off_is_told_by_how_much_and_which_way() {
             ["the token starts 36", " s ahead of the gateway's clock"],
         ),
     ] {
-        assert_eq!(deliver(&gateway, &delivery).await.status, 401, "{says:?}");
-        let line = refusals.next().await;
+        assert_eq!(gateway.status_of(&delivery).await, 401, "{message:?}");
+        let line = rejections.next().await;
         assert!(
-            says.iter().all(|part| line.contains(part)),
-            "{says:?}: {line}"
+            message.iter().all(|part| line.contains(part)),
+            "{message:?}: {line}"
         );
     }
 }
 
 /// From jef/streetmerchant#1059: Docker keeps the quotes of an environment file.
 #[tokio::test]
-async fn an_odd_variable_is_named_by_check_the_start_and_the_refusal() {
+async fn an_odd_variable_is_named_by_check_the_start_and_the_rejection() {
     let rows = [
         ("double", format!("\"{KEY}\""), "the value is in quotes"),
         ("single", format!("'{KEY}'"), "the value is in quotes"),
@@ -347,34 +317,30 @@ async fn an_odd_variable_is_named_by_check_the_start_and_the_refusal() {
     let mut site = site();
     for (name, ..) in &rows {
         let line = format!("secrets.secret = [\"env:{name}\"]");
-        site = site.source(name, "github", &[], &line).unwrap();
+        site = site.source(name, "github", &[], &line);
     }
-    site.rewrite(site.config()).unwrap();
+    site.rewrite(site.config());
     let environment = rows.each_ref().map(|(name, value, _)| (*name, &**value));
     let mut check = gateway::command(site.path());
-    let said = check
+    let output = check
         .args(["check", "--offline"])
         .envs(environment)
         .output()
         .await;
-    let said = String::from_utf8(said.unwrap().stdout).unwrap();
-    assert!(!said.contains(KEY), "{said}");
-    let gateway = Gateway::start(site.path(), &environment).await.unwrap();
-    let mut refusals = Refusals::of(&site);
+    let output = String::from_utf8(output.unwrap().stdout).unwrap();
+    assert!(!output.contains(KEY), "{output}");
+    let gateway = Gateway::serve(site.path(), &environment).await;
+    let mut rejections = RejectionLog::of(&site);
     for (name, _, odd) in &rows {
-        let says = format!("env:{name} looks wrong: {odd}");
-        assert_eq!(
-            deliver(&gateway, &github(name, KEY, "d", BODY))
-                .await
-                .status,
-            401
-        );
-        let (line, log) = (refusals.next().await, site.log().unwrap());
+        let message = format!("env:{name} looks wrong: {odd}");
+        let webhook = github(name, KEY, "d", BODY);
+        gateway.assert_status(&webhook, 401).await;
+        let (line, log) = (rejections.next().await, site.log());
         let at_start = log
             .lines()
             .filter(|line| line.contains("hookgate::cli::serve"));
-        for told in [&said, &at_start.collect(), &line] {
-            assert!(told.contains(&says), "{says}:\n{told}");
+        for reported in [&output, &at_start.collect(), &line] {
+            assert!(reported.contains(&message), "{message}:\n{reported}");
         }
     }
 }
@@ -405,13 +371,11 @@ async fn a_secret_as_supabase_shows_it_verifies_or_is_named() {
     ];
     let mut site = site();
     for (name, value, line, ..) in rows {
-        site = site
-            .source(name, "supabase", &[("secret", value.as_bytes())], line)
-            .unwrap();
+        site = site.source(name, "supabase", &[("secret", value.as_bytes())], line);
     }
-    let (_, said) = site.check().await.unwrap();
-    let (gateway, mut refusals) = (start(&site).await, Refusals::of(&site));
-    let at = now();
+    let (_, output) = site.check().await;
+    let (gateway, mut rejections) = (site.serve().await, RejectionLog::of(&site));
+    let at = sign::timestamp();
     let signature = hmac_sha256_base64(KEY.as_bytes(), &[format!("m1.{at}.{BODY}").as_bytes()]);
     let signature = format!("v1,{signature}");
     let headers = [
@@ -419,21 +383,21 @@ async fn a_secret_as_supabase_shows_it_verifies_or_is_named() {
         ("webhook-timestamp", &*at),
         ("webhook-signature", &*signature),
     ];
-    for (name, _, _, status, says) in rows {
+    for (name, _, _, status, message) in rows {
         assert_eq!(
-            deliver(&gateway, &post(name, &headers, BODY)).await.status,
+            gateway.status_of(&post(name, &headers, BODY)).await,
             status,
             "{name}"
         );
         if status != 202 {
-            let line = refusals.next().await;
+            let line = rejections.next().await;
             assert!(
-                said.contains(says) && line.contains(says),
-                "{says}:\n{said}\n{line}"
+                output.contains(message) && line.contains(message),
+                "{message}:\n{output}\n{line}"
             );
         }
     }
-    let all = said + &site.log().unwrap();
+    let all = output + &site.log();
     assert!(!all.contains(&shown["v1,whsec_".len()..]), "{all}");
 }
 
@@ -442,11 +406,11 @@ async fn a_secret_as_supabase_shows_it_verifies_or_is_named() {
 async fn an_hmac_with_md5_is_verified() {
     let options = "options = { header = 'X-Patreon-Signature', algorithm = 'hmac-md5' }";
     let site = sources(&[("s", "hmac", options)]);
-    let gateway = start(&site).await;
+    let gateway = site.serve().await;
     let signature = [("X-Patreon-Signature", "d3d2e3791810b696987b7524825b1e79")];
     for (body, status) in [("{}", 202), ("[]", 401)] {
         assert_eq!(
-            deliver(&gateway, &post("s", &signature, body)).await.status,
+            gateway.status_of(&post("s", &signature, body)).await,
             status
         );
     }
@@ -456,27 +420,28 @@ async fn an_hmac_with_md5_is_verified() {
 async fn an_algorithm_that_there_is_not_is_named_before_the_first_delivery() {
     let options = "options.header = \"X-Patreon-Signature\"\noptions.algorithm = \"hmac-md4\"";
     let site = sources(&[("s", "hmac", options)]);
-    let (is_good, said) = site.check().await.unwrap();
-    assert!(!is_good && said.contains("s.options.algorithm: "), "{said}");
-    let (gateway, mut refusals) = (start(&site).await, Refusals::of(&site));
-    let pledge = post("s", &[("X-Patreon-Signature", &"0".repeat(32))], BODY);
-    assert_eq!(deliver(&gateway, &pledge).await.status, 503);
-    let line = refusals.next().await;
+    let (is_good, output) = site.check().await;
     assert!(
-        line.contains("kind=\"source-unavailable\"") && line.contains("options.algorithm"),
-        "{line}"
+        !is_good && output.contains("s.options.algorithm: "),
+        "{output}"
     );
+    let (gateway, mut rejections) = (site.serve().await, RejectionLog::of(&site));
+    let pledge = post("s", &[("X-Patreon-Signature", &"0".repeat(32))], BODY);
+    gateway.assert_status(&pledge, 503).await;
+    let line = rejections.next().await;
+    assert_contains(&line, "kind=\"source-unavailable\"");
+    assert_contains(&line, "options.algorithm");
 }
 
 /// From opensearch-project/notifications#219 and baserow/baserow#351: users can choose a webhook's HTTP method.
 #[tokio::test]
-async fn put_and_patch_are_taken_like_post() {
+async fn put_and_patch_are_accepted_like_post() {
     let site = sources(&[(
         "s",
         "hmac",
         "options.header = \"X-Sig\"\noptions.id = \"json:/id\"",
     )]);
-    let (gateway, mut refusals) = (start(&site).await, Refusals::of(&site));
+    let (gateway, mut rejections) = (site.serve().await, RejectionLog::of(&site));
     for (method, status) in [
         ("POST", 202),
         ("PUT", 202),
@@ -492,8 +457,8 @@ async fn put_and_patch_are_taken_like_post() {
             &[JSON, ("X-Sig", &signature)],
             body.as_bytes(),
         );
-        let answer = raw::exchange(gateway.ingress, &request).await.unwrap();
-        assert_eq!(answer.status, status, "{method}");
+        let response = raw::exchange(gateway.ingress, &request).await.unwrap();
+        assert_eq!(response.status, status, "{method}");
     }
     let queued = messages(&gateway, "s").await;
     let methods: Vec<_> = queued
@@ -504,14 +469,14 @@ async fn put_and_patch_are_taken_like_post() {
         methods,
         [serde_json::Value::Null, "PUT".into(), "PATCH".into()]
     );
-    let line = refusals.next().await;
-    assert!(line.contains("refused with 405 method=DELETE"), "{line}");
+    let line = rejections.next().await;
+    assert_contains(&line, "refused with 405 method=DELETE");
 }
 
 /// From webhooksite/webhook.site#134: the signature header is dropped or renamed in transit, or belongs to a different
 /// provider.
 #[tokio::test]
-async fn a_missing_header_is_named_beside_those_that_came() {
+async fn a_missing_header_is_named_beside_those_that_arrived() {
     let prefixed = "options.header = \"X-Sig\"\noptions.prefix = \"sha256=\"";
     let webhooks = ("svix", "svix", "key_forms.secret = \"raw\"");
     let site = sources(&[
@@ -519,7 +484,7 @@ async fn a_missing_header_is_named_beside_those_that_came() {
         webhooks,
         ("prefixed", "hmac", prefixed),
     ]);
-    let (gateway, mut refusals) = (start(&site).await, Refusals::of(&site));
+    let (gateway, mut rejections) = (site.serve().await, RejectionLog::of(&site));
     for (source, header, reason, has) in [
         (
             "github",
@@ -546,17 +511,11 @@ async fn a_missing_header_is_named_beside_those_that_came() {
             "x-sig",
         ),
     ] {
-        assert_eq!(
-            deliver(&gateway, &post(source, &[(header, "hush")], BODY))
-                .await
-                .status,
-            401
-        );
-        let line = refusals.next().await;
-        assert!(
-            line.contains(reason) && line.contains(&format!("has_headers=\"{has}\"")),
-            "{line}"
-        );
+        let webhook = post(source, &[(header, "hush")], BODY);
+        gateway.assert_status(&webhook, 401).await;
+        let line = rejections.next().await;
+        assert_contains(&line, reason);
+        assert_contains(&line, &format!("has_headers=\"{has}\""));
         assert!(!line.contains("hush"), "{line}");
     }
 }
@@ -564,7 +523,7 @@ async fn a_missing_header_is_named_beside_those_that_came() {
 /// Covers signatures of the right bytes with a different algorithm or encoding, and bodies that were modified in
 /// transit.
 #[tokio::test]
-async fn a_signature_that_nearly_fits_is_told_with_what_it_would() {
+async fn a_nearly_matching_signature_is_logged_with_the_likely_cause() {
     let hex = |of: &str| hmac_sha256_hex(KEY, &[of.as_bytes()]);
     let base64 = hmac_sha256_base64(KEY.as_bytes(), &[BODY.as_bytes()]);
     let (plain, coded) = (r#"{"a":"é/b"}"#, BASE64.encode(BODY.as_bytes()));
@@ -623,18 +582,18 @@ async fn a_signature_that_nearly_fits_is_told_with_what_it_would() {
         .map(|name| (&**name, "hmac", "options.header = \"X-Sig\""))
         .collect();
     let site = sources(&all);
-    let (gateway, mut refusals) = (start(&site).await, Refusals::of(&site));
-    for (name, (signature, body, coding, says)) in names.iter().zip(&rows) {
+    let (gateway, mut rejections) = (site.serve().await, RejectionLog::of(&site));
+    for (name, (signature, body, coding, message)) in names.iter().zip(&rows) {
         let delivery = post(
             name,
             &[("X-Sig", signature), ("Content-Encoding", coding)],
             body,
         );
-        assert_eq!(deliver(&gateway, &delivery).await.status, 401, "{says}");
-        let line = refusals.next().await;
+        assert_eq!(gateway.status_of(&delivery).await, 401, "{message}");
+        let line = rejections.next().await;
         assert!(
-            line.contains(says) && !line.contains(signature),
-            "{says}: {line}"
+            line.contains(message) && !line.contains(signature),
+            "{message}: {line}"
         );
     }
 }

@@ -1,5 +1,6 @@
 //! Tests notifications that report only that something changed. Two changes produce identical bytes but are two events.
 
+use hookgate_tests::assert::assert_contains;
 use hookgate_tests::provider::Signed;
 
 use super::{Row, each_is_in_the_queue, post, post_hex, site};
@@ -8,14 +9,7 @@ const CLIENT_STATE: &str = "client-state-of-mine-0123";
 
 /// Returns a test case that sends the same delivery twice to a source with a single secret.
 fn twice(from: &'static str, name: &'static str, secret: &str, delivery: Signed) -> Row {
-    Row {
-        from,
-        source: name,
-        plugin: name,
-        secrets: vec![("secret", secret.into())],
-        lines: "",
-        deliveries: vec![delivery.clone(), delivery],
-    }
+    Row::new(from, name, secret, vec![delivery.clone(), delivery])
 }
 
 fn clickup() -> Row {
@@ -92,18 +86,16 @@ async fn pings_of_the_same_bytes_are_each_in_the_queue() {
 
 /// From prometheus/alertmanager#3370 and #3326: a watchdog alert is sent every minute with identical fields.
 #[tokio::test]
-async fn check_says_that_heartbeats_count_as_one_and_what_makes_each_an_event() {
+async fn check_warns_that_heartbeats_are_deduplicated_and_names_the_fix() {
     const KEY: &str = "a-bearer-token-0123456789";
     let plain = "options.token = \"header:Authorization\"\noptions.prefix = \"Bearer \"";
     let secret = [("secret", KEY.as_bytes())];
-    let site = site().source("plain", "token", &secret, plain).unwrap();
-    let (fine, said) = site.check().await.unwrap();
-    assert!(fine, "{said}");
+    let site = site().source("plain", "token", &secret, plain);
+    let (fine, output) = site.check().await;
+    assert!(fine, "{output}");
     let warning = "warning: tenants.acme.sources.plain.repeat: ";
-    assert!(
-        said.contains(warning) && said.contains("\"deliver\""),
-        "{said}"
-    );
+    assert_contains(&output, warning);
+    assert_contains(&output, "\"deliver\"");
 
     let body =
         r#"{"version":"4","status":"firing","alerts":[{"labels":{"alertname":"Watchdog"}}]}"#;
@@ -125,10 +117,10 @@ async fn check_says_that_heartbeats_count_as_one_and_what_makes_each_an_event() 
 
 /// From prismatic.io's example Dropbox payload. A setting that has no effect for this provider must be harmless.
 #[tokio::test]
-async fn a_content_ttl_of_a_second_is_taken() {
+async fn a_content_ttl_of_a_second_is_accepted() {
     let key: &[u8] = b"app-secret-of-0123456789";
     let lines = "content_ttl = \"1s\"";
     let site = site().source("dropbox", "dropbox", &[("secret", key)], lines);
-    let (fine, said) = site.unwrap().check().await.unwrap();
-    assert!(fine, "{said}");
+    let (fine, output) = site.check().await;
+    assert!(fine, "{output}");
 }

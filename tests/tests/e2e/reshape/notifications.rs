@@ -4,12 +4,13 @@ use std::time::Duration;
 
 use hookgate_backends::aws::Aws;
 use hookgate_backends::postgres::Postgres;
+use hookgate_tests::cli;
 use hookgate_tests::worker::Worker;
 
 use super::*;
 use crate::payloads::LISTEN;
 use crate::payloads::events::status;
-use crate::remote::site::stand_in;
+use crate::remote::site::emulator;
 use crate::worker::create_table;
 
 const GUIDE: &str = include_str!("../../../../docs/guides/failures.md");
@@ -17,7 +18,7 @@ const SUBSCRIBE: &str = "type = 'hookgate.*'";
 const IMPATIENT: &str = "notify_after = '1s'\nbreaker_failures = 2\nbreaker_rest = '300ms'";
 
 /// Waits for `count` notifications, and asserts that no other follows within `notify_after` and one check for incidents.
-async fn exactly(site: &Site, name: &str, count: usize) -> Vec<Value> {
+async fn exactly(site: &AppSite, name: &str, count: usize) -> Vec<Value> {
     let expected = received(site, name, count).await;
     let more = tokio::time::timeout(Duration::from_secs(3), received(site, name, count + 1)).await;
     assert!(more.is_err(), "{:?}", bodies(&requests(site, name)));
@@ -26,7 +27,7 @@ async fn exactly(site: &Site, name: &str, count: usize) -> Vec<Value> {
 
 async fn next_attempt(server: &MockServer) {
     let before = server.requests().len();
-    until_within(PATIENCE, "another attempt", async || {
+    until_within(STEP_TIMEOUT, "another attempt", async || {
         server.requests().len() > before
     })
     .await;
@@ -34,7 +35,7 @@ async fn next_attempt(server: &MockServer) {
 
 #[tokio::test]
 async fn the_guide_triggers_and_resolves_one_pagerduty_alert_across_a_restart() {
-    let (server, response) = switchable(503).await;
+    let (server, response) = MockServer::switchable(503).await;
     let pager = redirected(
         blocks(GUIDE, "toml")[0],
         "https://events.pagerduty.com/v2/enqueue",
@@ -42,7 +43,7 @@ async fn the_guide_triggers_and_resolves_one_pagerduty_alert_across_a_restart() 
     );
     let pager = replaced(&pager, "env:PAGERDUTY_KEY", "env:SECRET");
     let app = served_by(&server, &routed("app", IMPATIENT, ""));
-    let site = Site::new(&[QUICK_RETRIES, &pager, &app]).await;
+    let site = AppSite::new(&[QUICK_RETRIES, &pager, &app]).await;
     let gateway = site.serve().await;
     send(&gateway, "a1", json!({})).await;
     received(&site, "pager", 1).await;
@@ -66,10 +67,7 @@ async fn the_guide_triggers_and_resolves_one_pagerduty_alert_across_a_restart() 
 async fn has_failed(worker: &Worker) -> bool {
     const FAILURES: &str =
         "hookgate_worker_attempts_total{destination=\"app\",result=\"transient\"} ";
-    let (_, page) = hookgate::http::client::get(worker.admin, "/metrics")
-        .await
-        .unwrap();
-    let page = String::from_utf8_lossy(&page);
+    let page = worker.page("/metrics").await;
     page.lines()
         .filter_map(|line| line.strip_prefix(FAILURES))
         .any(|count| count != "0")
@@ -77,10 +75,10 @@ async fn has_failed(worker: &Worker) -> bool {
 
 /// Runs an outage that two workers see. `account` is their account in the AWS emulator.
 async fn two_workers_notify_once(parking: &str, account: &str) {
-    let (server, response) = switchable(503).await;
+    let (server, response) = MockServer::switchable(503).await;
     let app = served_by(&server, &routed("app", IMPATIENT, ""));
     let ops = routed("ops", "", SUBSCRIBE);
-    let site = Site::new(&[
+    let site = AppSite::new(&[
         QUICK_RETRIES,
         LISTEN,
         "worker.admin_listen = '127.0.0.1:0'",
@@ -94,11 +92,8 @@ async fn two_workers_notify_once(parking: &str, account: &str) {
         command.env("AWS_ACCESS_KEY_ID", account);
         command
     };
-    let migrated = command("migrate").output().await.unwrap();
-    assert!(migrated.status.success(), "{migrated:?}");
-    let gateway = Box::pin(Gateway::spawn(command("serve --role gateway"), site.path()))
-        .await
-        .unwrap();
+    cli::expect(&mut command("migrate"), 0).await;
+    let gateway = Gateway::launch(command("serve --role gateway"), site.path()).await;
     let start = || Box::pin(Worker::spawn(command("serve --role worker"), site.path()));
     let workers = [start().await.unwrap(), start().await.unwrap()];
 
@@ -139,7 +134,7 @@ async fn two_workers_notify_once_with_postgres() {
 
 #[tokio::test]
 async fn two_workers_notify_once_with_dynamodb() {
-    let (endpoint, account) = (stand_in().endpoint(), Aws::account());
+    let (endpoint, account) = (emulator().endpoint(), Aws::account());
     create_table(&endpoint, &account).await;
     let parking = format!(
         "parking = {{ table = 'parking', region = 'eu-central-1', endpoint = '{endpoint}' }}"
@@ -161,9 +156,9 @@ fn owned_by(tenant: &str, sections: &str) -> String {
 async fn notifications_reach_only_their_subscribers_and_cause_no_others() {
     let rejecting = MockServer::with_status(422).await.unwrap();
     let down = MockServer::with_status(503).await.unwrap();
-    let site = Site::new(&[
+    let site = AppSite::new(&[
         QUICK_RETRIES,
-        &world::orders("beta", "orders", "SECRET"),
+        &setup::orders("beta", "orders", "SECRET"),
         &owned_by("acme", &served_by(&rejecting, &routed("app", "", ""))),
         &owned_by("acme", &routed("acme", "", SUBSCRIBE)),
         &owned_by("beta", &routed("beta", "", SUBSCRIBE)),
@@ -176,7 +171,7 @@ async fn notifications_reach_only_their_subscribers_and_cause_no_others() {
     let gateway = site.serve().await;
     send(&gateway, "a1", json!({ "n": 1 })).await;
     send(&gateway, "a2", json!({ "n": 2 })).await;
-    let forged = world::order("beta/orders", "another secret", "b1", "b", "");
+    let forged = setup::order("beta/orders", "another secret", "b1", "b", "");
     for _ in 0..10 {
         assert_eq!(status(&gateway, &forged).await, Some(401));
     }

@@ -16,10 +16,10 @@ mod unmatched;
 
 use std::net::SocketAddr;
 
+use hookgate_tests::assert::assert_contains;
 use hookgate_tests::provider::Signed;
 use serde_json::json;
 
-use super::history::status_of;
 use super::*;
 
 const ADMIN: &str = "the-admin-token-of-the-tests";
@@ -28,8 +28,8 @@ const ADMIN: &str = "the-admin-token-of-the-tests";
 const API: &str = "[api]\nlisten = '127.0.0.1:0'\nadmin_token = 'file:admin.key'\nencryption_keys = ['file:encryption.key']\n";
 
 /// Creates a site whose file starts with [`API`].
-fn site_with(sections: &str) -> Site {
-    let site = Site::new(&format!("{API}{sections}"));
+fn site_with(sections: &str) -> SingleSite {
+    let site = SingleSite::new(&format!("{API}{sections}"));
     site.write("admin.key", ADMIN);
     site.write("encryption.key", "the first encryption key of the tests");
     site
@@ -65,17 +65,15 @@ impl Client {
 
     /// Like [`Self::expect`], with any token and any body.
     async fn send(self, token: &str, line: &str, body: Vec<u8>, status: u16) -> Value {
-        let (method, path) = line.split_once(' ').unwrap();
-        let request = Signed {
-            method: method.into(),
-            target: format!("/api/v1/{path}"),
-            headers: vec![("authorization".into(), format!("Bearer {token}"))],
-            body: body.into(),
-        };
-        let answer = Connection::to(self.0).deliver(&request).await.unwrap();
-        let body = serde_json::from_slice(&answer.body).unwrap_or_default();
-        assert_eq!(answer.status, status, "{line}: {body}");
+        let request = Signed::api(token, line, body);
+        let response = Connection::to(self.0).send(&request).await;
+        let body = serde_json::from_slice(&response.body).unwrap_or_default();
+        assert_eq!(response.status, status, "{line}: {body}");
         body
+    }
+
+    async fn get(self, path: &str) -> Value {
+        self.expect(&format!("GET {path}"), json!({}), 200).await
     }
 
     async fn create(self, path: &str, body: Value) -> Value {
@@ -120,7 +118,9 @@ fn destination(application: &Application) -> Value {
 
 /// Sends an order, and returns the status.
 async fn status(gateway: &Gateway, source: &str, secret: &str, id: &str) -> u16 {
-    status_of(gateway, &world::order(source, secret, id, &id[..1], "")).await
+    gateway
+        .status_of(&setup::order(source, secret, id, &id[..1], ""))
+        .await
 }
 
 #[tokio::test]
@@ -131,9 +131,7 @@ async fn a_tenant_is_onboarded_changed_and_kept_across_a_crash() {
     let client = Client::of(&gateway);
     assert_eq!(status(&gateway, "acme/orders", SECRET, "a0").await, 404);
     client.onboard("acme", &first).await;
-    let source = client
-        .expect("GET tenants/acme/sources/orders", json!({}), 200)
-        .await;
+    let source = client.get("tenants/acme/sources/orders").await;
     assert_eq!(
         source["url"],
         format!("http://{}/in/acme/orders", gateway.ingress)
@@ -154,7 +152,7 @@ async fn a_tenant_is_onboarded_changed_and_kept_across_a_crash() {
             200,
         )
         .await;
-    emptied(&gateway).await;
+    until_drained(&gateway).await;
     gateway.kill().await.unwrap();
 
     let gateway = site.serve().await;
@@ -170,18 +168,21 @@ async fn a_tenant_is_onboarded_changed_and_kept_across_a_crash() {
         second.mock.latest().unwrap().0["x-key"],
         "the key of the application"
     );
-    assert_contains(&site.run("status", 0).await, "acme/orders");
-    assert_contains(
-        &site.run("backup copy", 0).await,
+    site.expect("status", 0, "acme/orders").await;
+    site.expect(
+        "backup copy",
+        0,
         "control: 1 tenant, without the encryption keys",
-    );
+    )
+    .await;
 
     Client::of(&gateway)
         .expect("DELETE tenants/acme/sources/orders", json!({}), 204)
         .await;
     assert_eq!(status(&gateway, "acme/orders", SECRET, "a5").await, 404);
     assert!(
-        !page(&gateway, "/metrics")
+        !gateway
+            .page("/metrics")
             .await
             .contains("hookgate_deliveries_total{tenant=\"acme\"")
     );
@@ -282,13 +283,13 @@ async fn the_catalogue_has_enough_to_create_a_source_and_limits_apply() {
     let gateway = site.serve().await;
     let client = Client::of(&gateway);
     assert!(
-        client.expect("GET providers", json!({}), 200).await["items"]
+        client.get("providers").await["items"]
             .as_array()
             .unwrap()
             .len()
             > 200
     );
-    let provider = client.expect("GET providers/linear", json!({}), 200).await;
+    let provider = client.get("providers/linear").await;
     let name = provider["secrets"][0]["name"].as_str().unwrap();
     client.create("acme", json!({})).await;
     let source = client
@@ -321,5 +322,5 @@ async fn the_catalogue_has_enough_to_create_a_source_and_limits_apply() {
         .await;
     client.create("acme/sources/orders", orders()).await;
     assert_eq!(status(&gateway, "acme/orders", SECRET, "a2").await, 429);
-    assert_eq!(gateway.events().await.unwrap().len(), 1);
+    assert_eq!(gateway.queued().await.len(), 1);
 }

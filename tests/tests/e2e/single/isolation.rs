@@ -13,25 +13,25 @@ pub(super) async fn send_distinct(
 ) -> Vec<u16> {
     let (mut connection, mut statuses) = (Connection::to(gateway.ingress), Vec::new());
     for id in ids {
-        let order = world::order(&format!("{tenant}/orders"), SECRET, &id, &id, "");
-        statuses.push(connection.deliver(&order).await.unwrap().status);
+        let order = setup::order(&format!("{tenant}/orders"), SECRET, &id, &id, "");
+        statuses.push(connection.send(&order).await.status);
     }
     statuses
 }
 
 #[tokio::test]
-async fn a_destination_that_is_down_gone_or_silent_holds_back_no_other_tenant() {
+async fn a_destination_that_is_down_gone_or_silent_blocks_no_other_tenant() {
     for status in [Some(503), Some(410), None] {
         let (failing, healthy) = (Application::start().await, Application::start().await);
         let ids = || (0..EVENTS).map(|n| format!("a{n}"));
         match status {
             Some(status) => {
-                ids().for_each(|id| failing.mock.refuse(&format!("/acme/orders {id}"), status));
+                ids().for_each(|id| failing.mock.reject(&format!("/acme/orders {id}"), status));
             }
-            None => failing.mock.fall_silent_after(Some(0)),
+            None => failing.mock.hang_after(Some(0)),
         }
         let tenants = |more| failing.tenant("acme", more) + &healthy.tenant("beta", "");
-        let site = Site::new(&format!(
+        let site = SingleSite::new(&format!(
             "[worker]\ndrain = '1s'\n{}",
             tenants("timeout = '1h'")
         ));
@@ -39,41 +39,43 @@ async fn a_destination_that_is_down_gone_or_silent_holds_back_no_other_tenant() 
         assert_eq!(send_distinct(&gateway, "acme", ids()).await, [202; EVENTS]);
         send(&gateway, "beta", "b1").await;
         healthy.receives(&["beta b1"]).await;
-        dequeued(&gateway).await;
-        assert_contains(
-            &site.run("destinations list", 0).await,
+        gateway.until_dequeued().await;
+        site.expect(
+            "destinations list",
+            0,
             &format!("  {EVENTS} in the backlog"),
-        );
+        )
+        .await;
 
         // A restart loses nothing, and counts as no failure.
-        assert!(gateway.terminate().await.unwrap().success());
-        failing.mock.heal();
-        failing.mock.fall_silent_after(None);
+        gateway.stop().await;
+        failing.mock.recover();
+        failing.mock.hang_after(None);
         let gateway = site.serve().await;
         if status == Some(410) {
             site.run("destinations resume acme/app", 0).await;
         }
-        emptied(&gateway).await;
+        until_drained(&gateway).await;
         assert_eq!(failing.mock.effects().len(), EVENTS, "{status:?}");
     }
 }
 
 #[tokio::test]
-async fn a_changed_route_takes_the_backlog_along_in_order() {
+async fn a_changed_route_moves_the_backlog_in_order() {
     let (old, new) = (Application::start().await, Application::start().await);
-    old.mock.refuse("/acme/orders a1", 410);
+    old.mock.reject("/acme/orders a1", 410);
     let both = format!(
         "{}[tenants.acme.destinations.new]\nurl = '{}'\nallow_private = true\n\
          [[tenants.acme.routes]]\ntype = 'unused'\nto = ['app', 'new']\n",
         old.tenant("acme", ""),
         new.url
     );
-    let site = Site::new(&both);
+    let site = SingleSite::new(&both);
     let gateway = site.serve().await;
     for id in ["a1", "a2", "a3"] {
         send(&gateway, "acme", id).await;
     }
-    dequeued(&gateway).await;
+    gateway.until_dequeued().await;
     assert!(
         site.reload(&gateway, &both.replace("['app']", "['new']"))
             .await
@@ -81,6 +83,6 @@ async fn a_changed_route_takes_the_backlog_along_in_order() {
     send(&gateway, "acme", "a4").await;
     new.receives(&["acme a1", "acme a2", "acme a3", "acme a4"])
         .await;
-    emptied(&gateway).await;
+    until_drained(&gateway).await;
     assert_eq!(old.mock.calls(), 0);
 }

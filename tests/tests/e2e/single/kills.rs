@@ -1,12 +1,13 @@
 //! Kills or stops the single process under load. No accepted event may be lost, and each key must keep its order.
 
 use hookgate_consumer::failpoint as worker;
+use hookgate_tests::poll::DEADLINE;
 
 use super::load::{Load, of_key};
 use super::*;
 
 /// The fail points of both halves. An empty name stands for SIGKILL at a random moment.
-const PLACES: [&str; 10] = [
+const FAIL_POINTS: [&str; 10] = [
     "",
     hookgate::failpoint::BEFORE_COMMIT,
     hookgate::failpoint::INSIDE_COMMIT,
@@ -21,49 +22,43 @@ const PLACES: [&str; 10] = [
 
 async fn crash_repeatedly(seed: u64) {
     let (mut random, application) = (fastrand::Rng::with_seed(seed), Application::start().await);
-    let site = Site::new(&format!(
+    let site = SingleSite::new(&format!(
         "[worker]\nvisibility = '3s'\n{}",
         application.tenant("acme", "")
     ));
     let mut gateway = site.serve().await;
     let load = Load::start(&gateway);
-    until("every key has an event", async || {
-        application.mock.calls() >= 3 * load::KEYS
-    })
-    .await;
+    application.mock.until_calls(3 * load::KEYS).await;
     gateway.kill().await.unwrap();
-    let mut places = PLACES;
-    random.shuffle(&mut places);
-    for place in places {
+    let mut points = FAIL_POINTS;
+    random.shuffle(&mut points);
+    for point in points {
         let passes = random.usize(5..40);
-        let failpoints = if place.is_empty() {
+        let failpoints = if point.is_empty() {
             String::new()
         } else {
-            format!("{place}={passes}*off->return")
+            format!("{point}={passes}*off->return")
         };
         // A fail point may be reached before the process is ready.
-        let Ok(mut doomed) =
+        let Ok(mut victim) =
             Gateway::start(site.path(), &[ENVIRONMENT[0], ("FAILPOINTS", &failpoints)]).await
         else {
             continue;
         };
-        load.follow(&doomed);
-        if place.is_empty() {
+        load.follow(&victim);
+        if point.is_empty() {
             let calls = application.mock.calls() + passes;
-            until("more events arrive", async || {
-                application.mock.calls() >= calls
-            })
-            .await;
-            doomed.kill().await.unwrap();
+            application.mock.until_calls(calls).await;
+            victim.kill().await.unwrap();
         } else {
-            let ended = tokio::time::timeout(world::DEADLINE, doomed.ended()).await;
-            assert!(!ended.expect(place).unwrap().success());
+            let exit = tokio::time::timeout(DEADLINE, victim.wait()).await;
+            assert!(!exit.expect(point).unwrap().success());
         }
     }
     gateway = site.serve().await;
     load.follow(&gateway);
     let sent = load.finish().await;
-    emptied(&gateway).await;
+    until_drained(&gateway).await;
     let (effects, called) = (application.mock.effects(), application.mock.called());
     for sent in &sent {
         assert_eq!(&of_key(&effects, sent), sent, "seed {seed}");
@@ -73,12 +68,12 @@ async fn crash_repeatedly(seed: u64) {
         assert_eq!(&requests, sent, "seed {seed}");
     }
     assert_eq!(site.json("status").await["worker"]["parked"]["keys"], 0);
-    world::tell(&format!("effects {} 0 0 0", effects.len()));
+    setup::report(&format!("effects {} 0 0 0", effects.len()));
 }
 
 #[tokio::test]
 async fn no_crash_of_the_single_process_loses_or_reorders_an_event() {
-    let seeds = std::env::var("CHAOS_SINGLE_SEEDS").map_or(1, |seeds| seeds.parse().unwrap());
+    let seeds = setup::env_number("CHAOS_SINGLE_SEEDS", 1);
     for seed in 0..seeds {
         crash_repeatedly(seed).await;
     }
@@ -88,7 +83,7 @@ async fn no_crash_of_the_single_process_loses_or_reorders_an_event() {
 async fn a_restart_under_load_repeats_nothing_and_leaves_no_event_hidden() {
     let application = Application::start().await;
     // An event that shutdown failed to release would stay hidden for longer than the test waits.
-    let site = Site::new(&format!(
+    let site = SingleSite::new(&format!(
         "[worker]\nvisibility = '1h'\n{}",
         application.tenant("acme", "")
     ));
@@ -96,10 +91,7 @@ async fn a_restart_under_load_repeats_nothing_and_leaves_no_event_hidden() {
     let load = Load::start(&gateway);
     for _ in 0..5 {
         let calls = application.mock.calls() + 3 * load::KEYS;
-        until("more events arrive", async || {
-            application.mock.calls() >= calls
-        })
-        .await;
+        application.mock.until_calls(calls).await;
         assert!(
             gateway.terminate().await.unwrap().success(),
             "{}",
@@ -109,7 +101,7 @@ async fn a_restart_under_load_repeats_nothing_and_leaves_no_event_hidden() {
         load.follow(&gateway);
     }
     let sent = load.finish().await;
-    emptied(&gateway).await;
+    until_drained(&gateway).await;
     for sent in &sent {
         assert_eq!(&of_key(&application.mock.called(), sent), sent);
     }

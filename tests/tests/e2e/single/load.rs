@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use hookgate_tests::poll::DEADLINE;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
@@ -37,7 +38,7 @@ impl Load {
     /// Stops sending. Returns each key's accepted events in order, named as the mock application records them.
     pub async fn finish(self) -> Vec<Vec<String>> {
         self.target.send_modify(|(_, sends)| *sends = false);
-        let counts = tokio::time::timeout(world::DEADLINE, self.senders.join_all()).await;
+        let counts = tokio::time::timeout(DEADLINE, self.senders.join_all()).await;
         let events = |(key, count)| {
             (0..count)
                 .map(|n| format!("/acme/orders k{key}-{n}"))
@@ -59,15 +60,15 @@ async fn provide(key: usize, target: watch::Receiver<(SocketAddr, bool)>) -> (us
         if !sends && !is_pending {
             return (key, count);
         }
-        let order = world::order(
+        let order = setup::order(
             "acme/orders",
             SECRET,
             &format!("k{key}-{count}"),
             &format!("k{key}"),
             "",
         );
-        let answer = Connection::to(address).deliver(&order).await;
-        is_pending = !answer.is_ok_and(|answer| answer.is_promise());
+        let response = Connection::to(address).deliver(&order).await;
+        is_pending = !response.is_ok_and(|response| response.is_success());
         count += usize::from(!is_pending);
         tokio::time::sleep(PAUSE).await;
     }

@@ -2,6 +2,8 @@
 //! shared store. `make chaos` runs more seeds.
 
 use hookgate_consumer::failpoint as at;
+use hookgate_tests::assert::assert_contains;
+use hookgate_tests::poll::until;
 
 use super::*;
 
@@ -15,7 +17,7 @@ const ROUND: usize = 3;
 
 /// A site whose events go to `healthy` and to the site's own destination.
 struct FanOut {
-    site: Site,
+    site: WorkerSite,
     healthy: Destination,
     sent: usize,
 }
@@ -25,15 +27,15 @@ fn key(n: usize) -> String {
 }
 
 impl FanOut {
-    async fn new(site: Site) -> Self {
+    async fn new(site: WorkerSite) -> Self {
         let healthy = Destination::default();
         let address = healthy.listen().await.expect("a destination");
-        site.configure("attempts = 3\n", "");
-        site.configure(
+        site.edit("attempts = 3\n", "");
+        site.edit(
             "to = [\"effects\"]",
             &format!("to = ['effects', 'healthy']\n[destinations.healthy]\nurl = 'http://{address}'\nallow_private = true"),
         );
-        site.configure(
+        site.edit(
             "[destinations.effects]",
             "[destinations.effects]\nbreaker_rest = '100ms'",
         );
@@ -51,12 +53,12 @@ impl FanOut {
             "[destinations.next]\nurl = '{}'\nallow_private = true\nbreaker_rest = '100ms'\n",
             site.url
         );
-        site.configure(
+        site.edit(
             "[destinations.effects]",
             &format!("{next}[destinations.effects]"),
         );
-        site.configure("['effects',", "['next',");
-        site.configure(
+        site.edit("['effects',", "['next',");
+        site.edit(
             "[[routes]]",
             "[[routes]]\nsource = 'unused'\nto = ['effects', 'next']\n[[routes]]",
         );
@@ -68,7 +70,7 @@ impl FanOut {
             for key in (0..KEYS).map(key) {
                 let id = format!("{key}{number}");
                 if number == self.sent {
-                    self.site.destination.refuse(&format!("{SOURCE}{id}"), 503);
+                    self.site.destination.reject(&format!("{SOURCE}{id}"), 503);
                 }
                 assert_eq!(self.site.consumed.deliver(&id, &key).await, 202);
             }
@@ -85,10 +87,10 @@ impl FanOut {
 
     /// Asserts that both destinations have received every event in order. A kill may repeat a request back to back.
     async fn expect_everything_in_order(&self) {
-        self.site.destination.heal();
+        self.site.destination.recover();
         let total = KEYS * self.sent;
         self.site.processed(total).await;
-        self.site.emptied().await;
+        self.site.until_drained().await;
         for destination in [&self.site.destination, &self.healthy] {
             for key in (0..KEYS).map(|n| format!("{SOURCE}{}", key(n))) {
                 let mut called = destination.called();
@@ -101,44 +103,44 @@ impl FanOut {
             self.site.json("parked list").await["keys"],
             Value::Array(vec![])
         );
-        world::tell(&format!("effects {} 0 0 0", 2 * total));
+        setup::report(&format!("effects {} 0 0 0", 2 * total));
     }
 }
 
 /// Kills a worker at each fail point. With a shared store, a second worker runs beside it until each kill is due.
 async fn kill_everywhere(parking: Parking, seed: u64) {
-    let site = Site::parking(parking, "[queue.embedded]\nmax_receives = 100\n").await;
+    let site = WorkerSite::parking(parking, "[queue.embedded]\nmax_receives = 100\n").await;
     let (mut all, mut random) = (FanOut::new(site).await, fastrand::Rng::with_seed(seed));
-    for place in at::BACKLOG.iter().copied() {
-        let is_draining = [at::AFTER_DRAIN, at::AFTER_REMOVE].contains(&place);
-        if place == at::AFTER_REROUTE {
+    for point in at::BACKLOG.iter().copied() {
+        let is_draining = [at::AFTER_DRAIN, at::AFTER_REMOVE].contains(&point);
+        if point == at::AFTER_REROUTE {
             // Events that were still in the queue would go straight to the new destination.
             let worker = all.site.worker("").await;
-            all.site.dequeued().await;
+            all.site.until_dequeued().await;
             worker.terminate().await.expect("it ends");
             all.route_to_successor();
         }
         all.send_round().await;
-        let failpoint = format!("{place}={}*off->return", random.usize(..=MAX_PASSES));
-        let doomed = std::cell::RefCell::new(all.site.worker(&failpoint).await);
+        let failpoint = format!("{point}={}*off->return", random.usize(..=MAX_PASSES));
+        let victim = std::cell::RefCell::new(all.site.worker(&failpoint).await);
         let other = match parking {
             Parking::File => None,
             _ => Some(all.site.second_worker(&failpoint).await),
         };
         let other = std::cell::RefCell::new(other);
-        let has_ended = || {
-            doomed.borrow_mut().has_ended()
-                || other.borrow_mut().as_mut().is_some_and(Worker::has_ended)
+        let has_exited = || {
+            victim.borrow_mut().has_exited()
+                || other.borrow_mut().as_mut().is_some_and(Worker::has_exited)
         };
         if is_draining {
             // With fewer entries, both workers could drain them without being killed.
             let is_ready =
-                || async { has_ended() || all.backlog_size("effects").await > 2 * MAX_PASSES };
-            world::until_within(PARKING_DEADLINE, "a backlog", is_ready).await;
-            all.site.destination.heal();
+                || async { has_exited() || all.backlog_size("effects").await > 2 * MAX_PASSES };
+            until_within(PARKING_DEADLINE, "a backlog", is_ready).await;
+            all.site.destination.recover();
         }
-        world::until_within(PARKING_DEADLINE, place, || async { has_ended() }).await;
-        for survivor in other.into_inner().into_iter().chain([doomed.into_inner()]) {
+        until_within(PARKING_DEADLINE, point, || async { has_exited() }).await;
+        for survivor in other.into_inner().into_iter().chain([victim.into_inner()]) {
             survivor.terminate().await.expect("it ends");
         }
     }
@@ -148,8 +150,8 @@ async fn kill_everywhere(parking: Parking, seed: u64) {
         _ => Some(all.site.second_worker("").await),
     };
     // No worker saw the route change, so the entries were copied to `next` and have also stayed.
-    all.site.destination.heal();
-    all.site.emptied().await;
+    all.site.destination.recover();
+    all.site.until_drained().await;
     all.site
         .json("parked drop --all --destination effects")
         .await;
@@ -158,8 +160,7 @@ async fn kill_everywhere(parking: Parking, seed: u64) {
 
 #[allow(clippy::print_stdout, reason = "the seed of a run that fails")]
 async fn kill_with_each_seed(parking: Parking) {
-    let seeds =
-        std::env::var("CHAOS_BACKLOG_SEEDS").map_or(1, |seeds| seeds.parse().expect("a number"));
+    let seeds = setup::env_number("CHAOS_BACKLOG_SEEDS", 1);
     for seed in 1..=seeds {
         println!("{parking:?}: seed {seed} of {seeds}");
         Box::pin(kill_everywhere(parking, seed)).await;
@@ -183,7 +184,7 @@ async fn no_kill_loses_or_reorders_an_event_with_a_database_and_two_workers() {
 
 #[tokio::test]
 async fn the_backlog_of_a_shared_store_begins_with_migrate_and_is_emptied_for_a_rollback() {
-    let site = Site::parking(Parking::TableWithoutBacklog, "").await;
+    let site = WorkerSite::parking(Parking::TableWithoutBacklog, "").await;
     let mut all = FanOut::new(site).await;
     assert!(
         all.site
@@ -192,9 +193,9 @@ async fn the_backlog_of_a_shared_store_begins_with_migrate_and_is_emptied_for_a_
             .contains("the backlog is off")
     );
     let worker = all.site.worker("").await;
-    all.site.destination.refuse(&format!("{SOURCE}p0"), 422);
+    all.site.reject("p0", 422);
     all.site.consumed.accept(&["p0"]).await;
-    all.site.dequeued().await;
+    all.site.until_dequeued().await;
     all.send_round().await;
     all.site.logs("503 Service Unavailable").await;
     assert!(!all.site.destinations().await.contains("in the backlog"));
@@ -212,21 +213,19 @@ async fn the_backlog_of_a_shared_store_begins_with_migrate_and_is_emptied_for_a_
     worker.terminate().await.unwrap();
     let _worker = all.site.worker("").await;
     all.site.consumed.accept(&["p1"]).await;
-    all.site.dequeued().await;
+    all.site.until_dequeued().await;
     let parked = all.site.json("parked list").await;
     assert_eq!(
         (&parked["keys"][0]["first"], &parked["keys"][0]["events"]),
         (&"p0".into(), &2.into())
     );
 
-    let refused = all.site.run("migrate --revert", 1).await;
-    assert!(
-        refused.contains("the backlog was turned off") && refused.contains("the backlog still has"),
-        "{refused}"
-    );
+    let rejected = all.site.run("migrate --revert", 1).await;
+    assert_contains(&rejected, "the backlog was turned off");
+    assert_contains(&rejected, "the backlog still has");
     // New events of these keys still go behind their backlogs.
     all.send_round().await;
-    all.site.dequeued().await;
+    all.site.until_dequeued().await;
     all.site.run("parked drop --all", 0).await;
     all.expect_everything_in_order().await;
     assert_eq!(
@@ -237,28 +236,27 @@ async fn the_backlog_of_a_shared_store_begins_with_migrate_and_is_emptied_for_a_
 
 #[tokio::test]
 async fn workers_with_different_routes_lose_no_event() {
-    let mut all = FanOut::new(Site::parking(Parking::Database, "").await).await;
+    let mut all = FanOut::new(WorkerSite::parking(Parking::Database, "").await).await;
     all.route_to_successor();
-    all.site.configure("['next',", "['effects',");
-    all.site
-        .configure("[admin]", "[reload]\nwatch = '0s'\n[admin]");
+    all.site.edit("['next',", "['effects',");
+    all.site.edit("[admin]", "[reload]\nwatch = '0s'\n[admin]");
     let old = all.site.worker("").await;
     all.send_round().await;
-    all.site.dequeued().await;
+    all.site.until_dequeued().await;
     all.site
-        .configure("['effects', 'healthy']", "['next', 'healthy']");
+        .edit("['effects', 'healthy']", "['next', 'healthy']");
     let _new = all.site.second_worker("").await;
     until("entries move", || async {
         all.backlog_size("next").await > 0
     })
     .await;
     all.send_round().await;
-    all.site.dequeued().await;
-    assert!(old.terminate().await.unwrap().success());
+    all.site.until_dequeued().await;
+    old.stop().await;
 
     let _restarted = all.site.worker("").await;
-    all.site.destination.heal();
-    all.site.emptied().await;
+    all.site.destination.recover();
+    all.site.until_drained().await;
     for destination in [&all.site.destination, &all.healthy] {
         assert_eq!(destination.effects().len(), KEYS * all.sent);
     }
@@ -266,20 +264,17 @@ async fn workers_with_different_routes_lose_no_event() {
 
 #[tokio::test]
 async fn a_worker_closes_its_circuit_when_another_has_drained_the_backlog() {
-    let mut all = FanOut::new(Site::parking(Parking::Database, "").await).await;
+    let mut all = FanOut::new(WorkerSite::parking(Parking::Database, "").await).await;
     all.site
-        .configure("breaker_rest = '100ms'", "breaker_rest = '1h'");
+        .edit("breaker_rest = '100ms'", "breaker_rest = '1h'");
     let first = all.site.worker("").await;
     all.send_round().await;
     let shows = async |value: u8| {
         let line = format!("circuit_open{{destination=\"effects\"}} {value}");
-        until(&line, || async {
-            page(&first, "/metrics").await.contains(&line)
-        })
-        .await;
+        first.until_page("/metrics", &line).await;
     };
     shows(1).await;
-    all.site.destination.heal();
+    all.site.destination.recover();
     let _second = all.site.second_worker("").await;
     all.expect_everything_in_order().await;
     shows(0).await;
@@ -287,13 +282,13 @@ async fn a_worker_closes_its_circuit_when_another_has_drained_the_backlog() {
 
 #[tokio::test]
 async fn a_key_is_parked_replayed_and_dropped_for_one_destination_alone() {
-    let all = FanOut::new(Site::new("").await).await;
+    let all = FanOut::new(WorkerSite::new("").await).await;
     let (site, healthy) = (&all.site, &all.healthy);
-    site.destination.refuse(&format!("{SOURCE}a0"), 422);
-    healthy.refuse(&format!("{SOURCE}a1"), 422);
+    site.reject("a0", 422);
+    healthy.reject(&format!("{SOURCE}a1"), 422);
     site.consumed.accept(&["a0", "a1", "a2"]).await;
     let _worker = site.worker("").await;
-    site.emptied().await;
+    site.until_drained().await;
     for (filter, first, events) in [
         ("", "a0", 5),
         (" --destination effects", "a0", 3),
@@ -306,15 +301,11 @@ async fn a_key_is_parked_replayed_and_dropped_for_one_destination_alone() {
             (&first.into(), &events.into())
         );
     }
-    site.destination.heal();
+    site.destination.recover();
     site.run("replay --destination effects", 0).await;
     assert_eq!(site.effects_of("a"), numbered("a", 3));
     site.run("parked drop --destination healthy", 0).await;
-    assert!(
-        site.run("parked audit", 0)
-            .await
-            .contains("(only at healthy)")
-    );
+    site.expect("parked audit", 0, "(only at healthy)").await;
     assert_eq!(
         (healthy.calls(), site.run("parked list", 0).await),
         (1, "0 keys\n".to_owned())

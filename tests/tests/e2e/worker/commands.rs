@@ -3,6 +3,9 @@
 use std::time::{Duration, Instant};
 
 use data_encoding::BASE64;
+use hookgate_tests::assert::assert_contains;
+use hookgate_tests::files;
+use hookgate_tests::poll::{DEADLINE, until};
 use ring::hmac;
 use rustix::process::Signal;
 
@@ -10,25 +13,19 @@ use super::*;
 use crate::consume::ENVIRONMENT;
 
 #[tokio::test]
-async fn a_worker_says_what_is_wrong_with_its_configuration_and_exits_with_78() {
-    let site = Site::new("").await;
+async fn a_worker_reports_configuration_errors_and_exits_with_78() {
+    let site = WorkerSite::new("").await;
     let checked = worker::run(site.path(), &["check"]).await.expect("it runs");
     assert!(checked.status.success(), "{checked:?}");
-    std::fs::write(
-        site.path().join("access.key"),
-        "another-secret-of-the-tests",
-    )
-    .expect("a file");
-    let refused = worker::run(site.path(), &["check"]).await.expect("it runs");
-    let said = String::from_utf8_lossy(&refused.stderr).into_owned();
-    assert_eq!(refused.status.code(), Some(78));
-    assert!(
-        said.contains("SignatureDoesNotMatch") && said.contains("hint:"),
-        "{said}"
-    );
-    std::fs::write(site.path().join("worker.toml"), "[queue]\nurl = 1\n").expect("a file");
-    let refused = worker::run(site.path(), &["run"]).await.expect("it runs");
-    assert_eq!(refused.status.code(), Some(78));
+    site.write("access.key", "another-secret-of-the-tests");
+    let rejected = worker::run(site.path(), &["check"]).await.expect("it runs");
+    let output = String::from_utf8_lossy(&rejected.stderr).into_owned();
+    assert_eq!(rejected.status.code(), Some(78));
+    assert_contains(&output, "SignatureDoesNotMatch");
+    assert_contains(&output, "hint:");
+    site.write("worker.toml", "[queue]\nurl = 1\n");
+    let rejected = worker::run(site.path(), &["run"]).await.expect("it runs");
+    assert_eq!(rejected.status.code(), Some(78));
     let none = worker::run(site.path(), &["parked", "drop"])
         .await
         .expect("it runs");
@@ -36,71 +33,67 @@ async fn a_worker_says_what_is_wrong_with_its_configuration_and_exits_with_78() 
 }
 
 #[tokio::test]
-async fn health_asks_the_worker_that_runs_and_needs_nothing_but_its_address() {
-    let site = Site::new("").await;
-    let asked = || worker::run(site.path(), &["health"]);
-    let none = asked().await.expect("it runs");
+async fn health_queries_the_running_worker_and_needs_only_its_address() {
+    let site = WorkerSite::new("").await;
+    let request = || worker::run(site.path(), &["health"]);
+    let none = request().await.expect("it runs");
     assert_eq!(none.status.code(), Some(1));
-    let said = String::from_utf8_lossy(&none.stderr).into_owned();
-    assert!(
-        said.contains("cannot reach the worker") && said.contains("hint:"),
-        "{said}"
-    );
+    let output = String::from_utf8_lossy(&none.stderr).into_owned();
+    assert_contains(&output, "cannot reach the worker");
+    assert_contains(&output, "hint:");
     let worker = site.worker("").await;
     until("it lives", || async {
-        let told = asked().await.expect("it runs");
-        told.status.success() && told.stdout == b"ok\n"
+        let reported = request().await.expect("it runs");
+        reported.status.success() && reported.stdout == b"ok\n"
     })
     .await;
     std::fs::remove_file(site.path().join("access.key")).expect("a file");
-    let config = std::fs::read_to_string(site.path().join("worker.toml")).expect("a file");
+    let config = site.read("worker.toml");
     let mut command = worker::command(site.path());
     command.args(["health", "--config", "env:WORKER_CONFIG"]);
-    let told = command.env("WORKER_CONFIG", config).output().await;
-    assert_eq!(told.expect("it runs").stdout, b"ok\n");
-    assert!(worker.terminate().await.expect("it ends").success());
+    let reported = command.env("WORKER_CONFIG", config).output().await;
+    assert_eq!(reported.expect("it runs").stdout, b"ok\n");
+    worker.stop().await;
 }
 
 #[tokio::test]
 async fn check_compares_the_queues_count_of_receives() {
     for (consumed, count) in [
-        (Consumed::start("").await, 5),
-        (Consumed::at_stand_in("").await, 3),
+        (QueueSite::start("").await, 5),
+        (QueueSite::on_sqs("").await, 3),
     ] {
-        let site = Site::beside(consumed, Parking::TableWithoutBacklog).await;
+        let site = WorkerSite::beside(consumed, Parking::TableWithoutBacklog).await;
         create_table(&site.dynamodb, &site.account).await;
-        let told = site.run("check", 0).await;
+        let reported = site.run("check", 0).await;
         let expected = format!(
             "worker.toml:2: warning: queue: a message becomes a dead letter after {count} receives"
         );
-        assert!(told.contains(&expected), "{told}");
+        assert_contains(&reported, &expected);
     }
     // With a backlog, waiting uses no receives.
-    let site = Site::new("").await;
-    assert_eq!(said(site.path(), "check", 0).await, "ok\n");
-    site.configure("dead_letters", "#");
-    assert!(
-        said(site.path(), "check", 0)
-            .await
-            .contains("this queue's dead letters will not be moved to the parking store")
+    let site = WorkerSite::new("").await;
+    assert_eq!(run_cli(site.path(), "check", 0).await, "ok\n");
+    site.edit("dead_letters", "#");
+    assert_contains(
+        &run_cli(site.path(), "check", 0).await,
+        "this queue's dead letters will not be moved to the parking store",
     );
 }
 
 #[tokio::test]
 async fn a_worker_at_an_empty_queue_is_ready_before_a_long_poll_ends_and_logs_json() {
-    let site = Site::new("").await;
+    let site = WorkerSite::new("").await;
     let (worker, began) = (site.worker("").await, Instant::now());
     until("it is ready", || async {
-        page(&worker, "/readyz").await == "ready\n"
+        worker.page("/readyz").await == "ready\n"
     })
     .await;
     assert!(began.elapsed() < Duration::from_secs(15));
-    assert!(
-        page(&worker, "/metrics")
-            .await
-            .contains("circuit_open{destination=\"effects\"} 0")
+    assert_contains(
+        &worker.page("/metrics").await,
+        "circuit_open{destination=\"effects\"} 0",
     );
-    assert!(worker.terminate().await.unwrap().success());
+    worker.stop().await;
     let lines: Vec<Value> = site
         .log()
         .lines()
@@ -110,10 +103,10 @@ async fn a_worker_at_an_empty_queue_is_ready_before_a_long_poll_ends_and_logs_js
 }
 
 /// Starts a gateway and writes the actual port of its queue listener into its `hookgate.toml`.
-async fn with_its_port_written() -> Consumed {
-    let embedded = Consumed::start("").await;
+async fn with_its_port_written() -> QueueSite {
+    let embedded = QueueSite::start("").await;
     let address = format!("address = \"{}", embedded.queue());
-    replace(
+    files::edit(
         &embedded.directory.path().join("hookgate.toml"),
         "address = \"127.0.0.1:0",
         &address,
@@ -123,53 +116,48 @@ async fn with_its_port_written() -> Consumed {
 
 #[tokio::test]
 async fn a_url_alone_brings_the_events_of_either_queue_and_commands_find_that_worker() {
-    for consumed in [
-        with_its_port_written().await,
-        Consumed::at_stand_in("").await,
-    ] {
-        let site = Site::beside(consumed, Parking::File).await;
+    for consumed in [with_its_port_written().await, QueueSite::on_sqs("").await] {
+        let site = WorkerSite::beside(consumed, Parking::File).await;
         let (here, url) = (
             site.consumed.directory.path(),
             site.url.replace("127.0.0.1", "localhost"),
         );
-        site.destination.refuse(&format!("{SOURCE}a1"), 400);
+        site.reject("a1", 400);
         site.consumed.accept(&["a0", "a1", "a2"]).await;
         let worker = Worker::start_with(here, &["--to", &url], &ENVIRONMENT)
             .await
             .unwrap();
-        site.emptied().await;
-        assert!(
-            said(here, "parked list", 0)
-                .await
-                .contains("a1  app  400 Bad Request")
+        site.until_drained().await;
+        assert_contains(
+            &run_cli(here, "parked list", 0).await,
+            "a1  app  400 Bad Request",
         );
-        site.destination.heal();
-        said(here, "parked retry --all", 0).await;
+        site.destination.recover();
+        run_cli(here, "parked retry --all", 0).await;
         until("all have their effect", || async {
             site.effects_of("a") == numbered("a", 3)
         })
         .await;
-        assert!(worker.terminate().await.unwrap().success());
+        worker.stop().await;
         let log = std::fs::read_to_string(here.join("worker.log")).unwrap();
-        assert!(log.contains("delivered id=\"a0\""), "{log}");
-        assert!(
-            said(here, "destinations list", 1)
-                .await
-                .contains("no worker")
-        );
+        assert_contains(&log, "delivered id=\"a0\"");
+        assert_contains(&run_cli(here, "destinations list", 1).await, "no worker");
     }
 }
 
 #[tokio::test]
-async fn each_secret_of_the_command_line_signs_and_one_typed_there_is_refused_unquoted() {
+async fn each_secret_of_the_command_line_signs_and_one_typed_there_is_rejected_unquoted() {
     let (new, old) = (
         "the-new-secret-of-the-tests",
         "\u{feff}the-old-secret-of-the-tests",
     );
-    let site = Site::beside(with_its_port_written().await, Parking::File).await;
+    let site = WorkerSite::beside(with_its_port_written().await, Parking::File).await;
     let here = site.consumed.directory.path();
-    let told = said(here, &format!("run --to {} --secret {new}", site.url), 78).await;
-    assert!(told.contains("`env:NAME`") && !told.contains(new), "{told}");
+    let reported = run_cli(here, &format!("run --to {} --secret {new}", site.url), 78).await;
+    assert!(
+        reported.contains("`env:NAME`") && !reported.contains(new),
+        "{reported}"
+    );
 
     std::fs::write(here.join("old.key"), format!("{old}\r\n")).unwrap();
     site.consumed.accept(&["a0"]).await;
@@ -182,7 +170,7 @@ async fn each_secret_of_the_command_line_signs_and_one_typed_there_is_refused_un
     let environment = [ENVIRONMENT.as_slice(), &[("NEW", new)]].concat();
     let worker = Worker::start_with(here, &arguments, &environment).await;
     let _worker = worker.unwrap();
-    site.emptied().await;
+    site.until_drained().await;
 
     let (headers, body) = site.destination.latest().unwrap();
     let [id, at] = ["webhook-id", "webhook-timestamp"].map(|name| headers[name].as_bytes());
@@ -193,56 +181,47 @@ async fn each_secret_of_the_command_line_signs_and_one_typed_there_is_refused_un
     });
     assert_eq!(headers["webhook-signature"], expected.join(" "));
     let log = std::fs::read_to_string(here.join("worker.log")).unwrap();
-    assert!(
-        log.contains("old.key looks wrong: the value begins with a byte order mark"),
-        "{log}"
+    assert_contains(
+        &log,
+        "old.key looks wrong: the value begins with a byte order mark",
     );
 }
 
 #[tokio::test]
 async fn a_missing_file_or_section_is_named() {
-    let (directory, run) = (world::directory(), "run --to http://localhost:1/");
+    let (directory, run) = (setup::directory(), "run --to http://localhost:1/");
     let here = directory.path();
-    assert!(
-        said(here, "run", 78)
-            .await
-            .contains("use `--to URL` in a directory that has a hookgate.toml")
+    assert_contains(
+        &run_cli(here, "run", 78).await,
+        "use `--to URL` in a directory that has a hookgate.toml",
     );
-    assert!(
-        said(here, run, 78)
-            .await
-            .contains("there is no hookgate.toml here")
+    assert_contains(
+        &run_cli(here, run, 78).await,
+        "there is no hookgate.toml here",
     );
-    std::fs::write(here.join("hookgate.toml"), world::head()).unwrap();
+    std::fs::write(here.join("hookgate.toml"), setup::head()).unwrap();
     for command in ["parked show", "replay --all", "destinations list"] {
-        let told = said(here, command, 78).await;
-        assert!(
-            told.contains("nor a worker's parking/ here\nhint: run this in"),
-            "{told}"
-        );
+        let reported = run_cli(here, command, 78).await;
+        assert_contains(&reported, "nor a worker's parking/ here\nhint: run this in");
     }
-    assert!(
-        said(here, run, 78)
-            .await
-            .contains("[queue.listen] is missing")
-    );
+    assert_contains(&run_cli(here, run, 78).await, "[queue.listen] is missing");
 }
 
 #[tokio::test]
 async fn a_second_signal_ends_a_drain_and_the_event_stays_in_the_queue() {
-    let site = Site::new("").await;
+    let site = WorkerSite::new("").await;
     let silent = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    site.configure(
+    site.edit(
         &site.url,
         &format!("http://{}", silent.local_addr().unwrap()),
     );
     site.consumed.accept(&["a0"]).await;
     let worker = site.worker("").await;
-    let _call = tokio::time::timeout(world::DEADLINE, silent.accept())
+    let _call = tokio::time::timeout(DEADLINE, silent.accept())
         .await
         .unwrap();
     worker.signal(Signal::INT).unwrap();
     site.logs("stopping").await;
     assert_eq!(worker.terminate().await.unwrap().code(), Some(1));
-    assert_eq!(site.consumed.gateway.events().await.unwrap().len(), 1);
+    assert_eq!(site.consumed.gateway.queued().await.len(), 1);
 }

@@ -7,7 +7,8 @@ use std::path::{Path, PathBuf};
 use data_encoding::HEXLOWER;
 use hookgate_tests::gateway::{self, Gateway};
 use hookgate_tests::http_server::{MockServer, RecordedRequest};
-use hookgate_tests::provider::{Answer, Connection, Signed};
+use hookgate_tests::poll::until_zero;
+use hookgate_tests::provider::{Connection, Response, Signed};
 use hookgate_tests::sign;
 use ring::digest::{SHA256, digest};
 use serde_json::{Value, json};
@@ -16,7 +17,7 @@ use tokio::process::Command;
 
 use crate::compatibility::deployment::{ORDERS_SECRET, ParkingStore, SECRETS, release_directory};
 use crate::compatibility::remote_store::RemoteStore;
-use crate::world;
+use crate::setup;
 
 const ADMIN_TOKEN: &str = "the-admin-token-of-the-fixtures";
 const ENCRYPTION_KEY: &str = "the-key-that-encrypts-the-control-store";
@@ -49,9 +50,9 @@ impl Installation {
             .map(|file| fs::read_to_string(file).unwrap())
             .concat()
             .replace("@APPLICATION@", &application.address.to_string())
-            .replace("@ADMIN_PORT@", &world::port().to_string())
-            .replace("@PLUGIN_CACHE@", world::PLUGIN_CACHE);
-        let directory = world::directory();
+            .replace("@ADMIN_PORT@", &setup::port().to_string())
+            .replace("@PLUGIN_CACHE@", setup::PLUGIN_CACHE);
+        let directory = setup::directory();
         let path = directory.path();
         fs::copy(common.join("envelope.wasm"), path.join("envelope.wasm")).unwrap();
         // The URLs in the control store cannot name a free port, so the application also acts as their proxy.
@@ -138,13 +139,12 @@ impl Installation {
         assert!(status.success(), "{status}");
     }
 
-    pub async fn deliver(&self, request: &Signed) -> Answer {
-        let mut connection = Connection::to(self.gateway().ingress);
-        connection.deliver(request).await.unwrap()
+    pub async fn deliver(&self, request: &Signed) -> Response {
+        self.gateway().send(request).await
     }
 
     /// Sends the event `KEY-NUMBER`. The second event of each key is too large for the queue.
-    pub async fn send(&self, source: &str, id: &str) -> Answer {
+    pub async fn send(&self, source: &str, id: &str) -> Response {
         let (key, number) = id.split_once('-').unwrap();
         let note = "12 € für Zoë ".repeat(if number == "2" { 8000 } else { 1 });
         let lines = r#"[{"id":"line-1"},{"id":"line-2"},{"id":"line-3"}]"#;
@@ -158,23 +158,18 @@ impl Installation {
     }
 
     /// Sends a request such as `GET tenants` to the management API.
-    pub async fn api_as(&self, token: &str, line: &str, body: Value) -> Answer {
-        let (method, path) = line.split_once(' ').unwrap();
-        let request = Signed {
-            method: method.into(),
-            target: format!("/api/v1/{path}"),
-            headers: vec![("authorization".into(), format!("Bearer {token}"))],
-            body: body.to_string().into(),
-        };
-        let mut connection = Connection::to(self.gateway().api.unwrap());
-        connection.deliver(&request).await.unwrap()
+    pub async fn api_as(&self, token: &str, line: &str, body: Value) -> Response {
+        let request = Signed::api(token, line, body.to_string());
+        Connection::to(self.gateway().api.unwrap())
+            .send(&request)
+            .await
     }
 
     /// Like [`Self::api_as`] with the admin token. Expects success, and returns the body.
     pub async fn api(&self, line: &str, body: Value) -> Value {
-        let answer = self.api_as(ADMIN_TOKEN, line, body).await;
-        let body: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
-        assert!(answer.status < 300, "{line}: {body}");
+        let response = self.api_as(ADMIN_TOKEN, line, body).await;
+        let body: Value = serde_json::from_slice(&response.body).unwrap_or_default();
+        assert!(response.status < 300, "{line}: {body}");
         body
     }
 
@@ -188,7 +183,7 @@ impl Installation {
     }
 
     pub async fn queued(&self) -> Vec<Value> {
-        self.gateway().events().await.unwrap()
+        self.gateway().queued().await
     }
 
     /// Waits until the queue is empty, and these numbers of events are in backlogs and parked.
@@ -198,8 +193,9 @@ impl Installation {
             let items = list["items"].as_array().unwrap().iter();
             items.map(|item| item[field].as_u64().unwrap()).sum()
         };
-        let what = format!("events differ from 0 queued, {waiting} waiting and {parked} parked");
-        world::until_zero(&what, || async {
+        let description =
+            format!("events differ from 0 queued, {waiting} waiting and {parked} parked");
+        until_zero(&description, || async {
             let queued = self.queued().await.len();
             let stored = total("GET backlogs", "events").await.abs_diff(waiting)
                 + total("GET parked", "count").await.abs_diff(parked);

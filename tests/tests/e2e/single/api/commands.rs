@@ -30,15 +30,15 @@ const COMMANDS: &str = r#"
     2 | tenants delete acme | --yes"#;
 
 /// Starts a gateway whose API has a fixed port, which the commands find in the file. It uses TLS.
-async fn start() -> (Site, Gateway) {
-    let (site, made) = (
+async fn start() -> (SingleSite, Gateway) {
+    let (site, created) = (
         site_with(""),
         rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap(),
     );
-    site.write("api.pem", &made.cert.pem());
-    site.write("api.key", &made.signing_key.serialize_pem());
-    site.write("admin.key", &format!("\u{feff}{ADMIN}\r\n"));
-    let api = API.replace(":0'", &format!(":{}'", world::port()));
+    site.write("api.pem", created.cert.pem());
+    site.write("api.key", created.signing_key.serialize_pem());
+    site.write("admin.key", format!("\u{feff}{ADMIN}\r\n"));
+    let api = API.replace(":0'", &format!(":{}'", setup::port()));
     site.configure(&format!(
         "{api}tls_certificate = 'api.pem'\ntls_key = 'api.key'\n"
     ));
@@ -52,7 +52,7 @@ async fn commands_onboard_change_and_delete_a_tenant() {
     site.write("next.key", "the next secret of the provider\r\n");
     site.write(
         "orders.json",
-        &format!("\u{feff}{:#}", orders()).replace('\n', "\r\n"),
+        format!("\u{feff}{:#}", orders()).replace('\n', "\r\n"),
     );
     for line in COMMANDS.trim().replace("URL", &application.url).lines() {
         let fields: Vec<_> = line.split(" | ").map(str::trim).collect();
@@ -73,25 +73,19 @@ async fn commands_onboard_change_and_delete_a_tenant() {
         application.mock.calls() == 3
     })
     .await;
-    assert_contains(
-        &site.run("tenants delete acme --yes", 0).await,
-        "acme  deleting",
-    );
+    site.expect("tenants delete acme --yes", 0, "acme  deleting")
+        .await;
 }
 
 #[tokio::test]
-async fn another_address_gets_only_the_token_that_is_given_for_it() {
+async fn another_address_gets_only_the_token_that_is_configured_for_it() {
     let site = site_with("");
     let gateway = site.serve().await;
     let api = format!("--api http://{}/api/v1/", gateway.api.unwrap());
-    assert_contains(
-        &site.run("tenants list", 1).await,
-        "no [api] section with a fixed port",
-    );
-    assert_contains(
-        &site.run(&format!("tenants list {api}"), 1).await,
-        "the API needs a token",
-    );
+    site.expect("tenants list", 1, "no [api] section with a fixed port")
+        .await;
+    site.expect(&format!("tenants list {api}"), 1, "the API needs a token")
+        .await;
     assert!(
         !site
             .run(&format!("tenants list {api} --token {ADMIN}"), 1)
@@ -108,33 +102,23 @@ async fn another_address_gets_only_the_token_that_is_given_for_it() {
         .await;
     site.write("tenant.key", created["secret"].as_str().unwrap());
     let tenant = format!("{api} --token file:tenant.key");
-    assert_contains(
-        &site.run(&format!("tenants show acme {tenant}"), 0).await,
-        "state = active",
-    );
-    assert_contains(
-        &site.run(&format!("tokens list {tenant}"), 1).await,
-        "may not do this",
-    );
+    site.expect(&format!("tenants show acme {tenant}"), 0, "state = active")
+        .await;
+    site.expect(&format!("tokens list {tenant}"), 1, "may not do this")
+        .await;
     let id = created["token"]["id"].as_str().unwrap();
-    assert_contains(
-        &site
-            .run(&format!("tokens list --tenant acme {admin}"), 0)
-            .await,
-        id,
-    );
+    site.expect(&format!("tokens list --tenant acme {admin}"), 0, id)
+        .await;
     site.run(&format!("tokens revoke {id} {admin}"), 0).await;
-    assert_contains(
-        &site.run(&format!("tenants show acme {tenant}"), 1).await,
-        "revoked",
-    );
+    site.expect(&format!("tenants show acme {tenant}"), 1, "revoked")
+        .await;
 }
 
 #[tokio::test]
 async fn deleting_a_route_warns_of_its_waiting_events() {
     let application = Application::start().await;
     let site = site_with("");
-    site.configure(&API.replace(":0'", &format!(":{}'", world::port())));
+    site.configure(&API.replace(":0'", &format!(":{}'", setup::port())));
     let gateway = site.serve().await;
     let client = Client::of(&gateway);
     client.onboard("acme", &application).await;
@@ -153,8 +137,10 @@ async fn deleting_a_route_warns_of_its_waiting_events() {
         .await;
     let output = site.run("routes delete acme/all", 0).await;
     assert!(!output.contains("parked"), "{output}");
-    assert_contains(
-        &site.run("routes delete acme/second", 0).await,
+    site.expect(
+        "routes delete acme/second",
+        0,
         "will be parked: up to 1 event for `acme/app`",
-    );
+    )
+    .await;
 }

@@ -8,11 +8,11 @@ use super::*;
 const RUNBOOK: &str = include_str!("../../../../../docs/operations/runbook.md");
 
 /// Runs the only command of the section that contains `words`.
-async fn follow_runbook(site: &Site, database: &Sql, words: &str) {
+async fn follow_runbook(site: &SingleSite, database: &Sql, words: &str) {
     let (_, rest) = RUNBOOK
         .split_once("\n## The control store is lost\n")
         .unwrap();
-    let commands = world::blocks(rest.split("\n## ").next().unwrap(), "sh").concat();
+    let commands = setup::blocks(rest.split("\n## ").next().unwrap(), "sh").concat();
     assert_eq!(commands.lines().count(), 4, "each command needs a test");
     let command = commands.lines().find(|line| line.contains(words)).unwrap();
     let programs = [
@@ -20,15 +20,13 @@ async fn follow_runbook(site: &Site, database: &Sql, words: &str) {
         gateway::built("hookgate"),
     ];
     let path = std::env::join_paths(programs.iter().filter_map(|program| program.parent()));
-    let output = Command::new("/bin/sh")
+    let mut program = Command::new("/bin/sh");
+    program
         .args(["-c", command])
         .current_dir(site.path())
         .env("PATH", path.unwrap())
-        .env("DATABASE_URL", &database.url)
-        .output()
-        .await
-        .unwrap();
-    assert!(output.status.success(), "{command}: {output:?}");
+        .env("DATABASE_URL", &database.url);
+    cli::expect(&mut program, 0).await;
 }
 
 async fn replace_with_empty(Sql { name, .. }: &Sql) -> Sql {
@@ -40,16 +38,12 @@ async fn replace_with_empty(Sql { name, .. }: &Sql) -> Sql {
     Postgres::shared().connect(name).await.unwrap()
 }
 
-async fn reports(gateway: &Gateway, text: &str) {
-    until(text, async || page(gateway, "/readyz").await.contains(text)).await;
-}
-
 async fn recovers(gateway: &Gateway) {
     until("unknown sources get 404", async || {
         status(gateway, "nobody/orders", SECRET, "a").await == 404
     })
     .await;
-    reports(gateway, "\"ready\":true").await;
+    gateway.until_page("/readyz", "\"ready\":true").await;
 }
 
 async fn console_overview(gateway: &Gateway) -> String {
@@ -59,8 +53,8 @@ async fn console_overview(gateway: &Gateway) -> String {
         headers: vec![("x-user".into(), "ann".into())],
         body: Vec::new().into(),
     };
-    let answer = Connection::to(gateway.api.unwrap()).deliver(&request).await;
-    String::from_utf8_lossy(&answer.unwrap().body).into()
+    let response = Connection::to(gateway.api.unwrap()).deliver(&request).await;
+    String::from_utf8_lossy(&response.unwrap().body).into()
 }
 
 #[tokio::test]
@@ -75,17 +69,19 @@ async fn a_database_with_all_stores_is_restored_while_processes_run() {
     Client::of(&gateway).onboard("acme", &application).await;
     send(&gateway, "acme", "a1").await;
     site.finds("--state delivered", &["a1"]).await;
-    emptied(&gateway).await;
+    until_drained(&gateway).await;
     follow_runbook(&site, &database, "pg_dump").await;
 
     let database = replace_with_empty(&database).await;
-    reports(&gateway, "the control store is missing").await;
+    gateway
+        .until_page("/readyz", "the control store is missing")
+        .await;
     send(&gateway, "acme", "a2").await;
     site.logs("the history cannot be written").await;
-    assert_contains(&site.run("migrate", 1).await, "nothing was migrated");
+    site.expect("migrate", 1, "nothing was migrated").await;
     let new_site = site_with(&format!("destinations = false\n{sections}"));
     let new = new_site.serve().await;
-    assert_contains(&page(&new, "/readyz").await, "\"ready\":false");
+    assert_contains(&new.page("/readyz").await, "\"ready\":false");
     assert_eq!(status(&new, "acme/orders", SECRET, "b").await, 503);
     Client::of(&new)
         .expect("PUT tenants/new", json!({}), 503)
@@ -114,10 +110,8 @@ async fn a_database_with_all_stores_is_restored_while_processes_run() {
         "history search",
         "stores accept-loss control",
     ] {
-        assert_contains(
-            &site.run(command, 1).await,
-            "has not been restored completely",
-        );
+        site.expect(command, 1, "has not been restored completely")
+            .await;
     }
 }
 
@@ -138,10 +132,10 @@ async fn a_fleet_keeps_its_tenants_until_the_store_is_restored_or_given_up() {
     send(&gateway, "acme", "a1").await;
     application.receives(&["acme a1"]).await;
     assert_eq!(status(&gateway, "nobody/orders", SECRET, "a").await, 503);
-    assert_eq!(gateway.metric("hookgate_control_lost").await.unwrap(), 1);
+    gateway.assert_metric("hookgate_control_lost", 1).await;
     site.logs("the control store is missing").await;
     for report in [
-        page(&gateway, "/readyz").await,
+        gateway.page("/readyz").await,
         site.run("check", 0).await,
         site.run("status", 0).await,
         console_overview(&gateway).await,
@@ -156,14 +150,17 @@ async fn a_fleet_keeps_its_tenants_until_the_store_is_restored_or_given_up() {
 
     // This process has no record of the store, so it creates the tables.
     let new = new_site.serve().await;
-    reports(&gateway, "the control store is empty").await;
+    gateway
+        .until_page("/readyz", "the control store is empty")
+        .await;
     follow_runbook(&site, &database, "--clean").await;
     recovers(&gateway).await;
     recovers(&new).await;
     send(&new, "acme", "b1").await;
 
     let database = replace_with_empty(&database).await;
-    reports(&new, "the control store is missing").await;
+    new.until_page("/readyz", "the control store is missing")
+        .await;
     follow_runbook(&site, &database, "accept-loss").await;
     recovers(&gateway).await;
     recovers(&new).await;

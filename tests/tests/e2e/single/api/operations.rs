@@ -45,7 +45,7 @@ fn column<'a>(list: &'a Value, pointer: &str) -> Vec<&'a str> {
 
 /// Two tenants with an application each, whose events also go to a global destination.
 struct Platform {
-    site: Site,
+    site: SingleSite,
     gateway: Gateway,
     worker: Option<Worker>,
     own: Application,
@@ -68,7 +68,7 @@ impl Platform {
                 "{}[history]\ndatabase = 'main'\n[parking]\ndatabase = 'main'\n[worker]\nadmin_listen = '127.0.0.1:0'\n\
                  [queue.listen]\naddress = '127.0.0.1:{}'\naccess_keys.worker = 'file:admin.key'\n",
                 shared(url),
-                world::port()
+                setup::port()
             )
         });
         let site = site_with(&(stores + &global(&archive)));
@@ -79,7 +79,7 @@ impl Platform {
         };
         let (gateway, worker) = if database.is_some() {
             site.run("migrate", 0).await;
-            let gateway = Gateway::spawn(serve("gateway"), site.path()).await.unwrap();
+            let gateway = Gateway::launch(serve("gateway"), site.path()).await;
             (
                 gateway,
                 Some(Worker::spawn(serve("worker"), site.path()).await.unwrap()),
@@ -107,16 +107,16 @@ impl Platform {
 
     /// `a1` is parked only at the global destination, and `p1` only at the tenants' own. The key of `h1` is a digest.
     async fn park_events(&self) {
-        self.archive.mock.refuse("/acme/orders a1", 422);
+        self.archive.mock.reject("/acme/orders a1", 422);
         for (tenant, application) in [("acme", &self.own), ("acme-2", &self.other)] {
             for (id, key) in [("a1", "a"), ("p1", "p"), ("p2", "p"), ("h1", "é")] {
                 if ["p1", "h1"].contains(&id) {
                     application
                         .mock
-                        .refuse(&format!("/{tenant}/orders {id}"), 422);
+                        .reject(&format!("/{tenant}/orders {id}"), 422);
                 }
-                let order = world::order(&format!("{tenant}/orders"), SECRET, id, key, "");
-                assert_eq!(status_of(&self.gateway, &order).await, 202);
+                let order = setup::order(&format!("{tenant}/orders"), SECRET, id, key, "");
+                self.gateway.assert_status(&order, 202).await;
             }
         }
         self.admin
@@ -191,10 +191,7 @@ impl Platform {
                 &[r#"{"id":"p2","customer":"p","note":""}"#],
             )
             .await;
-        let foreign = admin
-            .0
-            .expect("GET tenants/acme-2/parked", json!({}), 200)
-            .await;
+        let foreign = admin.0.get("tenants/acme-2/parked").await;
         for key in column(&foreign, "/key")
             .into_iter()
             .chain(["acme.orders.a"])
@@ -220,7 +217,7 @@ impl Platform {
             json!({ "action": "skip", "filter": { "key": "acme.orders.p" }, "reason": "obsolete" });
         tenant.post("parked", skip, 200).await;
         self.own.receives(&["acme a1", "acme p2"]).await;
-        self.own.mock.heal();
+        self.own.mock.recover();
         tenant
             .post(
                 "parked?dry_run=true",
@@ -233,14 +230,8 @@ impl Platform {
             .await;
         self.own.receives(&["acme a1", "acme p2", "acme h1"]).await;
         admin.lists("parked", "/key", &["acme.orders.a"]).await;
-        assert_eq!(
-            admin
-                .0
-                .expect("GET tenants/acme-2/parked", json!({}), 200)
-                .await,
-            foreign
-        );
-        assert_contains(&self.site.run("parked audit", 0).await, "portal (token ");
+        assert_eq!(admin.0.get("tenants/acme-2/parked").await, foreign);
+        self.site.expect("parked audit", 0, "portal (token ").await;
     }
 
     async fn a_replay_reaches_only_the_tenants_destination(&self) {
@@ -288,10 +279,8 @@ impl Platform {
             .as_ref()
             .map_or(self.gateway.admin, |worker| worker.admin);
         until("the worker has read the pause", async || {
-            let (_, list) = hookgate::http::client::get(admin, "/destinations")
-                .await
-                .unwrap();
-            String::from_utf8_lossy(&list).contains("acme/app  paused")
+            let (_, list) = hookgate_tests::admin::get(admin, "/destinations").await;
+            list.contains("acme/app  paused")
         })
         .await;
         send(&self.gateway, "acme", "w1").await;
@@ -462,14 +451,14 @@ async fn the_parked_keys_of_other_tenants_do_not_show_in_the_pages() {
         ..
     } = &Platform::start(None).await;
     for (name, application, keys) in [("acme-2", other, 250), ("acme", own, 5)] {
-        application.mock.object(|_| Some("rejected"));
+        application.mock.reject_if(|_| Some("rejected"));
         // These keys become digests, which all tenants share one range for.
         for key in (0..keys).map(|n| format!("é{n}")) {
-            let order = world::order(&format!("{name}/orders"), SECRET, &key[2..], &key, "");
-            assert_eq!(status_of(gateway, &order).await, 202);
+            let order = setup::order(&format!("{name}/orders"), SECRET, &key[2..], &key, "");
+            gateway.assert_status(&order, 202).await;
         }
     }
-    emptied(gateway).await;
+    until_drained(gateway).await;
     until("the keys are parked", async || {
         column(&admin.get("parked").await, "/key").len() == 5
     })
@@ -500,7 +489,7 @@ async fn a_tenant_token_can_retry_but_not_remove_the_events_of_its_pause() {
     let tenant = Caller(client, token["secret"].as_str().unwrap().into());
     client.set_state("acme", "paused").await;
     send(&gateway, "acme", "a1").await;
-    dequeued(&gateway).await;
+    gateway.until_dequeued().await;
     // Without a route, the event is parked where it has waited.
     client
         .expect("DELETE tenants/acme/routes/all", json!({}), 204)

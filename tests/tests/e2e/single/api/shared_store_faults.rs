@@ -4,10 +4,11 @@ use std::collections::HashMap;
 
 use aws_sdk_dynamodb::types::AttributeValue;
 use hookgate_backends::postgres::{self, Postgres, Sql};
+use hookgate_tests::poll::DEADLINE;
 use tokio::process::Command;
 
 use super::*;
-use crate::remote::site::{Kind, Site as RemoteSite, stand_in};
+use crate::remote::site::{RemoteSite, StoreKind, emulator};
 use crate::worker::create_table;
 
 const LOST: &str = "is missing or empty";
@@ -17,14 +18,16 @@ const IN_POSTGRES: &str = "[parking]\ndatabase = 'main'\n[history]\ndatabase = '
 /// An installation whose control store is in PostgreSQL.
 struct Installation {
     remote: RemoteSite,
-    site: Site,
+    site: SingleSite,
     database: Sql,
     application: Application,
 }
 
 impl Installation {
     async fn new(sections: &str) -> Self {
-        let remote = RemoteSite::new(Kind::DynamoDb).await.with_long_timeouts();
+        let remote = RemoteSite::new(StoreKind::DynamoDb)
+            .await
+            .with_long_timeouts();
         let database = Postgres::shared().database().await.unwrap();
         let application = Application::start().await;
         let sections = format!(
@@ -32,8 +35,8 @@ impl Installation {
             shared(&database.url),
             global(&application)
         );
-        let site = Site {
-            directory: remote.directory(&remote.direct(), &sections),
+        let site = SingleSite {
+            site: Site::for_gateway(remote.directory(&remote.direct(), &sections), &ENVIRONMENT),
             head: String::new(),
         };
         site.write("admin.key", ADMIN);
@@ -55,17 +58,14 @@ impl Installation {
     }
 
     async fn run(&self, arguments: &str, code: i32) -> String {
-        let output = tokio::time::timeout(world::DEADLINE, self.command(arguments).output());
-        let output = output.await.unwrap().unwrap();
-        assert_eq!(output.status.code(), Some(code), "{arguments}: {output:?}");
-        String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+        let output = cli::run_within(DEADLINE, &mut self.command(arguments)).await;
+        assert_eq!(output.code, Some(code), "{arguments}: {output:?}");
+        output.text()
     }
 
     async fn serve(&self) -> Gateway {
         self.site.write("log", "");
-        Gateway::spawn(self.command("serve"), self.site.path())
-            .await
-            .unwrap()
+        Gateway::launch(self.command("serve"), self.site.path()).await
     }
 
     async fn has_row(&self, rows: &str) {
@@ -100,11 +100,9 @@ impl Installation {
     }
 
     async fn delivers(&self, gateway: &Gateway) {
-        assert_eq!(status_of(gateway, &self.remote.order("a1", "a")).await, 202);
-        until("the event arrives", async || {
-            self.application.mock.calls() > 0
-        })
-        .await;
+        let webhook = self.remote.order("a1", "a");
+        gateway.assert_status(&webhook, 202).await;
+        self.application.mock.until_calls(1).await;
     }
 
     async fn postgres(&self, program: &str, arguments: &[&str]) {
@@ -114,8 +112,7 @@ impl Installation {
             .arg("-d")
             .arg(&self.database.url)
             .args(arguments);
-        let output = command.output().await.unwrap();
-        assert!(output.status.success(), "{output:?}");
+        cli::expect(&mut command, 0).await;
     }
 
     async fn dump(&self, schema: &str) {
@@ -159,7 +156,7 @@ async fn each_fault_of_a_parking_schema_has_a_remedy() {
 
 #[tokio::test]
 async fn each_fault_of_a_parking_table_has_a_remedy() {
-    let endpoint = stand_in().endpoint();
+    let endpoint = emulator().endpoint();
     let sections =
         format!("[parking]\ntable = 'parking'\nregion = 'eu-central-1'\nendpoint = '{endpoint}'\n");
     let own = Installation::new(&sections).await;

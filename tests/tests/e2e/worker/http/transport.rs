@@ -76,7 +76,10 @@ const TRUST: &str = "certificate_authorities = 'trusted.pem'\n";
 
 #[tokio::test]
 async fn a_trusted_certificate_must_still_be_current_and_name_the_host() {
-    let (trial, application) = (Trial::new(), MockServer::with_status(200).await.unwrap());
+    let (trial, application) = (
+        DestinationTest::new(),
+        MockServer::with_status(200).await.unwrap(),
+    );
     let own = |name, year| Identity::new(name, year, None);
     let (authority, other) = (own("authority", 2999), own("127.0.0.1", 2999));
     let issued = |year| Identity::new("127.0.0.1", year, Some(&authority));
@@ -92,9 +95,9 @@ async fn a_trusted_certificate_must_still_be_current_and_name_the_host() {
         (own("other.test", 2999), None, 1, "not valid for name"),
     ] {
         let pem = trusted.unwrap_or(&server).certificate.pem();
-        trial.write(
+        trial.site.write(
             "trusted.pem",
-            &format!("\u{feff}{}", pem.replace('\n', "\r\n")),
+            format!("\u{feff}{}", pem.replace('\n', "\r\n")),
         );
         let url = format!("https://{}/", server.serve(&application, None).await);
         trial.expect(&url, TRUST, code, expected).await;
@@ -103,41 +106,40 @@ async fn a_trusted_certificate_must_still_be_current_and_name_the_host() {
         "url = 'https://{}/'\nallow_private = true",
         other.serve(&application, None).await
     );
-    assert!(
-        trial
-            .run("destinations test app", &url, &[])
-            .await
-            .contains("TLS failed")
+    assert_contains(
+        &trial.run("destinations test app", &url, &[]).await,
+        "TLS failed",
     );
-    trial.write("trusted.pem", &authority.certificate.pem());
+    trial.site.write("trusted.pem", authority.certificate.pem());
     let url = format!(
         "url = 'https://{}/'\nallow_private = true",
         issued(2999).serve(&application, None).await
     );
     let system = [("SSL_CERT_FILE", "trusted.pem")];
-    assert!(
-        trial
-            .run("destinations test app", &url, &system)
-            .await
-            .contains("ok: 200")
+    assert_contains(
+        &trial.run("destinations test app", &url, &system).await,
+        "ok: 200",
     );
     assert_eq!(application.requests().len(), 4);
 }
 
 #[tokio::test]
 async fn a_client_certificate_is_presented_and_its_key_is_checked() {
-    let (trial, application) = (Trial::new(), MockServer::with_status(200).await.unwrap());
+    let (trial, application) = (
+        DestinationTest::new(),
+        MockServer::with_status(200).await.unwrap(),
+    );
     let server = Identity::new("127.0.0.1", 2999, None);
     let client = Identity::new("worker", 2999, Some(&server));
     let url = format!(
         "https://{}/",
         server.serve(&application, Some(&server)).await
     );
-    trial.write("trusted.pem", &server.certificate.pem());
-    trial.write("client.pem", &client.certificate.pem());
-    trial.write("client.key", &client.key.serialize_pem());
-    trial.write("other.key", &server.key.serialize_pem());
-    trial.write(
+    trial.site.write("trusted.pem", server.certificate.pem());
+    trial.site.write("client.pem", client.certificate.pem());
+    trial.site.write("client.key", client.key.serialize_pem());
+    trial.site.write("other.key", server.key.serialize_pem());
+    trial.site.write(
         "both.pem",
         &(client.key.serialize_pem() + &client.certificate.pem()),
     );
@@ -165,9 +167,12 @@ async fn a_client_certificate_is_presented_and_its_key_is_checked() {
 
 #[tokio::test]
 async fn only_the_proxy_gets_the_proxys_credentials() {
-    let (trial, application) = (Trial::new(), MockServer::with_status(200).await.unwrap());
+    let (trial, application) = (
+        DestinationTest::new(),
+        MockServer::with_status(200).await.unwrap(),
+    );
     let server = Identity::new("app.test", 2999, None);
-    trial.write("trusted.pem", &server.certificate.pem());
+    trial.site.write("trusted.pem", server.certificate.pem());
     for (url, upstream, line) in [
         (
             "https://app.test/a",
@@ -181,7 +186,9 @@ async fn only_the_proxy_gets_the_proxys_credentials() {
         ),
     ] {
         let proxy = MockServer::proxy(upstream).await.unwrap();
-        trial.write("proxy.url", &format!("http://u:p%40ss@{}\n", proxy.address));
+        trial
+            .site
+            .write("proxy.url", format!("http://u:p%40ss@{}\n", proxy.address));
         trial
             .expect(url, &format!("{TRUST}proxy = 'file:proxy.url'"), 0, "ok")
             .await;
@@ -195,8 +202,8 @@ async fn only_the_proxy_gets_the_proxys_credentials() {
 
     let echo =
         |request: &RecordedRequest| Some((407, format!("hidden {:?}", request.head.headers)));
-    let refusing = MockServer::start(echo).await.unwrap().address;
-    let settings = format!("proxy = 'http://u:hidden@{refusing}'");
+    let rejecting = MockServer::start(echo).await.unwrap().address;
+    let settings = format!("proxy = 'http://u:hidden@{rejecting}'");
     for url in ["https://app.test/", "http://app.test/"] {
         let printed = trial.expect(url, &settings, 1, "would retry").await;
         assert!(
@@ -210,7 +217,10 @@ async fn only_the_proxy_gets_the_proxys_credentials() {
 
 #[tokio::test]
 async fn the_environments_proxy_needs_the_setting_and_the_target_is_still_filtered() {
-    let (trial, application) = (Trial::new(), MockServer::with_status(200).await.unwrap());
+    let (trial, application) = (
+        DestinationTest::new(),
+        MockServer::with_status(200).await.unwrap(),
+    );
     let proxy = MockServer::proxy(application.address).await.unwrap();
     let via = format!("http://{}", proxy.address);
     let (test, variables) = ("destinations test app", [("HTTP_PROXY", &*via)]);
@@ -238,12 +248,7 @@ async fn the_environments_proxy_needs_the_setting_and_the_target_is_still_filter
     }
     assert!(proxy.requests().is_empty());
     let remote = "url = 'http://app.test/'\nallow_private = true\nproxy = 'environment'";
-    assert!(
-        trial
-            .run(test, remote, &variables)
-            .await
-            .contains("ok: 200")
-    );
+    assert_contains(&trial.run(test, remote, &variables).await, "ok: 200");
     assert_eq!(proxy.requests().len(), 1);
 }
 
@@ -254,7 +259,7 @@ async fn gateway_and_worker_reach_aws_through_a_proxy() {
         .await
         .unwrap();
     // Nothing listens at the endpoint, so only the proxy can reach the emulator.
-    let (endpoint, directory) = (format!("http://127.0.0.1:{}", port()), world::directory());
+    let (endpoint, directory) = (format!("http://127.0.0.1:{}", port()), setup::directory());
     let (queue, via) = (
         format!("{endpoint}/000000000000/events.fifo"),
         format!("proxy = 'http://{}'", proxy.address),
@@ -262,9 +267,9 @@ async fn gateway_and_worker_reach_aws_through_a_proxy() {
     let backends = format!(
         "[aws]\nregion = 'eu-central-1'\nendpoint = '{endpoint}'\n{via}\n[queue]\nkind = 'sqs'\nsqs.url = '{queue}'\n"
     );
-    world::configure(
+    setup::configure(
         directory.path(),
-        &(world::head() + &backends + &world::orders("acme", "orders", "SECRET")),
+        &(setup::head() + &backends + &setup::orders("acme", "orders", "SECRET")),
     )
     .unwrap();
     for command in ["dev create-tables", "check"] {

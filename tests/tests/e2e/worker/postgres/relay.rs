@@ -24,18 +24,18 @@ impl std::ops::Deref for Relayed {
 
 impl Relayed {
     async fn at(server: &Postgres) -> Self {
-        let shop = Shop::at(server, Consumed::start("").await).await;
+        let shop = Shop::at(server, QueueSite::start("").await).await;
         let mut ledger = Consumer::new(
-            ([127, 0, 0, 1], stand_in().port()).into(),
+            ([127, 0, 0, 1], emulator().port()).into(),
             &shop.account,
             "secret",
         );
-        ledger.url = format!("{}/{}/ledger.fifo", stand_in().endpoint(), shop.account);
+        ledger.url = format!("{}/{}/ledger.fifo", emulator().endpoint(), shop.account);
         let relayed = Self { shop, ledger };
         let retry = "[retry]\nattempts = 3\nfirst = '10ms'\n";
         std::fs::write(
             relayed.file(),
-            world::blocks(PAGE, "toml")[2].to_owned() + retry,
+            setup::blocks(PAGE, "toml")[2].to_owned() + retry,
         )
         .expect("a file");
         let limits = "timeout = '2s'\nbreaker_failures = 2\nbreaker_rest = '50ms'";
@@ -53,7 +53,7 @@ impl Relayed {
             ),
             ("8091", &port().to_string()),
         ] {
-            replace(&relayed.file(), from, to);
+            files::edit(&relayed.file(), from, to);
         }
         relayed
     }
@@ -63,11 +63,8 @@ impl Relayed {
     }
 
     fn command(&self, arguments: &str) -> tokio::process::Command {
-        let mut command = worker::command(self.path());
-        command
-            .args(arguments.split(' '))
-            .envs(self.environment(""))
-            .env("AWS_REGION", "eu-central-1");
+        let mut command = self.shop.command(arguments);
+        command.env("AWS_REGION", "eu-central-1");
         command
     }
 
@@ -80,12 +77,8 @@ impl Relayed {
     }
 
     async fn check(&self) -> String {
-        let ran = self
-            .command("check --config relay.toml")
-            .output()
-            .await
-            .expect("it runs");
-        String::from_utf8_lossy(&[ran.stdout, ran.stderr].concat()).into()
+        let mut command = self.command("check --config relay.toml");
+        cli::run(&mut command).await.text()
     }
 
     /// Inserts one outbox row for each idempotency key in `effects`. The first letter is the row's ordering key.
@@ -107,20 +100,13 @@ impl Relayed {
     }
 }
 
-async fn shows(relay: &Worker, metric: &str) {
-    until(metric, || async {
-        page(relay, "/metrics").await.contains(metric)
-    })
-    .await;
-}
-
 #[tokio::test]
 async fn a_committed_event_is_published_under_its_effect_and_one_that_rolled_back_is_not() {
     let shop = Relayed::at(Postgres::shared()).await;
     shop.sql
         .ask(documented("CREATE FUNCTION credit_and_thank"))
         .await;
-    shop.configure("credit", "credit_and_thank");
+    shop.edit("credit", "credit_and_thank");
     shop.sql
         .ask(
             "CREATE FUNCTION no() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE 'no'; END $$;
@@ -132,19 +118,19 @@ async fn a_committed_event_is_published_under_its_effect_and_one_that_rolled_bac
     shop.killed_at("after-effect", 0).await;
     shop.pay(&["b0"]).await;
     let _worker = shop.worker("").await;
-    shop.emptied().await;
+    shop.until_drained().await;
     let relay = shop.relay(&[]).await;
-    shop.answers(LEFT, "0").await;
+    shop.until_query(LEFT, "0").await;
     assert_eq!(shop.destination.calls(), 1);
     let (headers, body) = shop.destination.latest().unwrap();
     let effect = shop
         .sql
         .ask("SELECT effect FROM hookgate.processed_events WHERE destination = 'wallets'")
         .await;
-    let told = ["idempotency-key", "ce-type", "ce-subject", "content-type"]
+    let reported = ["idempotency-key", "ce-type", "ce-subject", "content-type"]
         .map(|name| headers[name].to_str().unwrap());
     assert_eq!(
-        told,
+        reported,
         [
             &effect,
             "payment.credited",
@@ -154,10 +140,10 @@ async fn a_committed_event_is_published_under_its_effect_and_one_that_rolled_bac
     );
     assert!(body.starts_with(br#"{"id":"a0""#));
     assert_eq!(
-        said(shop.path(), "health --config relay.toml", 0).await,
+        run_cli(shop.path(), "health --config relay.toml", 0).await,
         "ok\n"
     );
-    assert!(relay.terminate().await.unwrap().success());
+    relay.stop().await;
 }
 
 #[tokio::test]
@@ -168,21 +154,21 @@ async fn relays_that_are_killed_publish_every_row_in_order() {
     for key in &keys {
         shop.write("mail", &numbered(key, 50)).await;
     }
-    replace(&shop.file(), &shop.sql.url, "env:DATABASE_URL");
-    replace(&shop.file(), "listen = ", "listen = '127.0.0.1:0' # ");
-    replace(
+    files::edit(&shop.file(), &shop.sql.url, "env:DATABASE_URL");
+    files::edit(&shop.file(), "listen = ", "listen = '127.0.0.1:0' # ");
+    files::edit(
         &shop.file(),
         "allow_private",
         "max_concurrent = 3\nallow_private",
     );
     let kills = async |url: &str| {
-        for place in ["after-effect", "before-effect", "after-effect"] {
-            let failpoint = format!("{place}=20*off->return");
-            let doomed = shop
+        for point in ["after-effect", "before-effect", "after-effect"] {
+            let failpoint = format!("{point}=20*off->return");
+            let victim = shop
                 .relay(&[("DATABASE_URL", url), ("FAILPOINTS", &failpoint)])
                 .await;
-            let doomed = std::cell::RefCell::new(doomed);
-            until(place, || async { doomed.borrow_mut().has_ended() }).await;
+            let victim = std::cell::RefCell::new(victim);
+            until(point, || async { victim.borrow_mut().has_exited() }).await;
         }
     };
     let urls = [shop.sql.url.clone(), pooler.url(&shop.sql.name)];
@@ -191,7 +177,7 @@ async fn relays_that_are_killed_publish_every_row_in_order() {
         shop.relay(&[("DATABASE_URL", &urls[0])]).await,
         shop.relay(&[("DATABASE_URL", &urls[1])]).await,
     ];
-    shop.answers(LEFT, "0").await;
+    shop.until_query(LEFT, "0").await;
     for key in &keys {
         assert_eq!(shop.mailed(key), numbered(key, 50));
     }
@@ -202,40 +188,48 @@ async fn relays_that_are_killed_publish_every_row_in_order() {
 }
 
 #[tokio::test]
-async fn a_row_that_fails_holds_back_its_key_alone_until_it_is_sent_again() {
+async fn a_row_that_fails_blocks_its_key_alone_until_it_is_sent_again() {
     let shop = Relayed::at(Postgres::shared()).await;
     for key in ["a", "b", "c"] {
         shop.write("mail", &numbered(key, 3)).await;
     }
     shop.write("misspelt", &numbered("d", 1)).await;
-    shop.destination.refuse("/hookgate/outbox a1", 422);
-    shop.destination.refuse("/hookgate/outbox b0", 500);
+    shop.destination.reject("/hookgate/outbox a1", 422);
+    shop.destination.reject("/hookgate/outbox b0", 500);
     let relay = shop.relay(&[]).await;
     let parked = documented("SELECT position").replace(';', " ORDER BY 1");
-    shop.answers(
+    shop.until_query(
         &parked,
         "2|mail|a|1|422 Unprocessable Entity\n4|mail|b|3|500 Internal Server Error",
     )
     .await;
-    shows(&relay, "outbox_parked{destination=\"mail\"} 2\n").await;
-    shows(&relay, "outbox_rows{destination=\"misspelt\"} 1\n").await;
+    relay
+        .until_page("/metrics", "outbox_parked{destination=\"mail\"} 2\n")
+        .await;
+    relay
+        .until_page("/metrics", "outbox_rows{destination=\"misspelt\"} 1\n")
+        .await;
     shop.logs("a destination that this relay does not have")
         .await;
-    shop.answers(LEFT, "6").await;
+    shop.until_query(LEFT, "6").await;
     assert_eq!([shop.mailed("a").len(), shop.mailed("b").len()], [1, 0]);
 
-    shop.destination.heal();
-    shop.destination.refuse("/hookgate/outbox b2", 410);
+    shop.destination.recover();
+    shop.destination.reject("/hookgate/outbox b2", 410);
     shop.sql.ask(documented("UPDATE hookgate.outbox")).await;
-    shows(&relay, "destination_paused{destination=\"mail\"} 1\n").await;
-    shop.destination.heal();
-    said(
+    relay
+        .until_page("/metrics", "destination_paused{destination=\"mail\"} 1\n")
+        .await;
+    shop.destination.recover();
+    run_cli(
         shop.path(),
         "destinations resume mail --config relay.toml",
         0,
     )
     .await;
-    shows(&relay, "outbox_rows{destination=\"mail\"} 0\n").await;
+    relay
+        .until_page("/metrics", "outbox_rows{destination=\"mail\"} 0\n")
+        .await;
     for key in ["a", "b", "c"] {
         assert_eq!(shop.mailed(key), numbered(key, 3));
     }
@@ -244,17 +238,19 @@ async fn a_row_that_fails_holds_back_its_key_alone_until_it_is_sent_again() {
 #[tokio::test]
 async fn an_http_outage_uses_no_attempts_and_parks_a_row_only_at_max_age() {
     let shop = Relayed::at(Postgres::shared()).await;
-    replace(&shop.file(), "attempts = 3", "max_age = '2s'");
+    files::edit(&shop.file(), "attempts = 3", "max_age = '2s'");
     shop.write("mail", &numbered("a", 2)).await;
-    shop.destination.refuse("/hookgate/outbox a0", 404);
+    shop.destination.reject("/hookgate/outbox a0", 404);
     let relay = shop.relay(&[]).await;
     let parked = "SELECT attempts, error FROM hookgate.outbox WHERE due_at IS NULL";
-    shop.answers(
+    shop.until_query(
         parked,
         "0|still failing after 2s (`retry.max_age`): 404 Not Found",
     )
     .await;
-    shows(&relay, "events_expired_total{destination=\"mail\"} 1\n").await;
+    relay
+        .until_page("/metrics", "events_expired_total{destination=\"mail\"} 1\n")
+        .await;
     assert!(shop.mailed("a").is_empty(), "the later row waits");
 }
 
@@ -269,7 +265,7 @@ async fn rows_wait_for_their_queue_and_become_messages_that_a_consumer_reads() {
              ('ledger', 'änn b', 'e2', 'booked', '{}')",
         )
         .await;
-    let mut doomed = shop.relay(&[("FAILPOINTS", "after-effect=return")]).await;
+    let mut victim = shop.relay(&[("FAILPOINTS", "after-effect=return")]).await;
     until("more attempts than a row has", || async {
         shop.log().matches("an attempt failed").count() > 5
     })
@@ -280,20 +276,20 @@ async fn rows_wait_for_their_queue_and_become_messages_that_a_consumer_reads() {
         .send()
         .await
         .unwrap();
-    until("it is killed", || std::future::ready(doomed.has_ended())).await;
+    until("it is killed", || std::future::ready(victim.has_exited())).await;
     assert_eq!(shop.check().await, "ok\n");
     let large = "INSERT INTO hookgate.outbox (destination, key, type, body)
         VALUES ('ledger', 'large', 'booked', repeat('b', 1048576)::bytea)";
     shop.sql.ask(large).await;
     let _relay = shop.relay(&[]).await;
-    shop.answers(LEFT, "1").await;
+    shop.until_query(LEFT, "1").await;
     let error = shop
         .sql
         .ask("SELECT error FROM hookgate.outbox WHERE due_at IS NULL")
         .await;
-    assert!(
-        error.contains("the queue's limit is 1048576\nhint: shorten the row"),
-        "{error}"
+    assert_contains(
+        &error,
+        "the queue's limit is 1048576\nhint: shorten the row",
     );
 
     let read = shop.ledger.receive(10).await.into_iter().map(|message| {
@@ -324,7 +320,7 @@ async fn rows_wait_for_their_queue_and_become_messages_that_a_consumer_reads() {
 }
 
 #[tokio::test]
-async fn a_relay_waits_for_its_schema_and_each_command_refuses_the_others_file() {
+async fn a_relay_waits_for_its_schema_and_each_command_rejects_the_others_file() {
     let shop = Relayed::at(Postgres::shared()).await;
     shop.write("mail", &numbered("a", 1)).await;
     shop.sql
@@ -338,14 +334,14 @@ async fn a_relay_waits_for_its_schema_and_each_command_refuses_the_others_file()
     let relay = shop.relay(&[]).await;
     shop.logs("is at version 1, and this worker needs 2").await;
     assert_eq!(
-        page(&relay, "/readyz").await,
+        relay.page("/readyz").await,
         "the database is not responding\n"
     );
     shop.sql
         .ask("INSERT INTO hookgate.schema_versions VALUES (2, 1)")
         .await;
-    shop.answers(LEFT, "0").await;
-    assert_eq!(page(&relay, "/readyz").await, "ready\n");
+    shop.until_query(LEFT, "0").await;
+    assert_eq!(relay.page("/readyz").await, "ready\n");
     for (arguments, hint) in [
         (
             "run --config relay.toml",
@@ -360,7 +356,7 @@ async fn a_relay_waits_for_its_schema_and_each_command_refuses_the_others_file()
             "hint: query the table `outbox`",
         ),
     ] {
-        let told = said(shop.path(), arguments, 78).await;
-        assert!(told.contains(hint), "{told}");
+        let reported = run_cli(shop.path(), arguments, 78).await;
+        assert_contains(&reported, hint);
     }
 }
