@@ -40,13 +40,11 @@ mod worker;
 use std::io::Write;
 use std::path::PathBuf;
 
+use api::ApiCommand as _;
 use clap::{CommandFactory as _, Parser, Subcommand};
 use hookgate_process::log::LogFormat;
-
-use api::ApiCommand as _;
-use output::IgnoreBrokenPipe;
-
 pub use json_lines::{JsonLines, wants_json};
+use output::IgnoreBrokenPipe;
 
 /// Exit code for success.
 pub const OK: u8 = 0;
@@ -176,7 +174,7 @@ pub struct ConfigFile {
 /// Runs a command and returns its exit code. If the reader closes the output early, the command still finishes and
 /// returns the same exit code.
 pub fn run(command: Command, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
-    hookgate_consumer::hosted::set_program_name("hookgate");
+    hookgate_delivery::program::set_program_name("hookgate");
     // These commands run until their output is closed, so they must see the broken pipe.
     let is_endless = matches!(
         command,

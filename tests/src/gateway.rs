@@ -218,7 +218,7 @@ impl Gateway {
 
     /// Returns the value of a metric. `name` must include the labels.
     pub async fn metric(&self, name: &str) -> io::Result<i64> {
-        let response = hookgate::http::client::get(self.admin, "/metrics").await;
+        let response = hookgate_listeners::client::get(self.admin, "/metrics").await;
         let (_, text) = response.map_err(io::Error::other)?;
         let text = String::from_utf8_lossy(&text);
         let mut lines = text.lines().filter_map(|line| line.split_once(' '));
@@ -255,7 +255,7 @@ impl Gateway {
                 .and_then(|event| event["sequence"].as_u64())
                 .unwrap_or(0);
             let target = format!("/events?after={after}&limit=500");
-            let response = hookgate::http::client::get(self.admin, &target).await;
+            let response = hookgate_listeners::client::get(self.admin, &target).await;
             let (_, body) = response.map_err(io::Error::other)?;
             let mut page: Value = serde_json::from_slice(&body).map_err(io::Error::other)?;
             match page["events"].take() {

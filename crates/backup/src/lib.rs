@@ -128,7 +128,7 @@ pub enum BackupError {
     Database(#[from] redb::Error),
     /// The parking store failed.
     #[error(transparent)]
-    Parking(#[from] hookgate_consumer::parking::ParkingError),
+    Parking(#[from] hookgate_delivery::parking::ParkingError),
 }
 
 impl BackupError {

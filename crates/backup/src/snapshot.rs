@@ -3,9 +3,9 @@
 use std::fs::{self, File};
 use std::io::{Read as _, Write};
 
-use hookgate_consumer::hosted::WorkerInstance;
 use hookgate_embedded::Embedded;
 use hookgate_embedded::snapshot::{CHECKPOINT, FileSnapshot, IDENTITY};
+use hookgate_worker::hosted::WorkerInstance;
 use redb::{MultimapTableHandle as _, ReadTransaction, TableHandle as _};
 
 use super::store::BackupStore;

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use hookgate_consumer::hosted::parking_file as parking;
 use hookgate_embedded::snapshot as data;
+use hookgate_parking::file::layout as parking;
 use redb::{Builder, ReadableDatabase as _};
 
 use super::BackupError;

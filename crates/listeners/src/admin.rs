@@ -16,20 +16,23 @@ use std::convert::Infallible;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use backup::BackupEndpoint;
 use bytes::Bytes;
+use events::EventQuery;
 use hookgate_backend::Backend;
 use hookgate_backend::queue::Browse;
 use hookgate_backend::store::ClaimStore as _;
 use hookgate_backend::store::claims::{self, ClaimSearchReport};
-use hookgate_consumer::hosted::WorkerInstance;
 use hookgate_ingest::pipeline::Gateway;
 use hookgate_process::admin::{self, AccessDenied, AdminAccess};
+use hookgate_worker::hosted::WorkerInstance;
 use http::request::Parts;
 use http::{Method, Request, Response, StatusCode, Uri};
 use http_body_util::Full;
 use http_body_util::combinators::UnsyncBoxBody;
 use hyper::body::{Body, Incoming};
 use percent_encoding::percent_decode_str;
+use query::Query;
 use serde_json::{Value, json};
 use tokio::time::timeout;
 use uuid::Uuid;
@@ -37,9 +40,6 @@ use uuid::Uuid;
 use super::objects::ObjectServer;
 use super::{ConnectionInfo, RequestHandler, closing};
 use crate::readiness::Readiness;
-use backup::BackupEndpoint;
-use events::EventQuery;
-use query::Query;
 
 /// The header that a `POST` to `/claims/KEY` must have to make the gateway forget the claim.
 pub const FORGET_HEADER: &str = "hookgate-forget";

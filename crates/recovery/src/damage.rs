@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use hookgate_backup::stopped::{self, StoreLock};
 use hookgate_backup::store::BackupStore;
-use hookgate_consumer::hosted::parking_file;
 use hookgate_history::repair as history;
 use hookgate_ingest::pipeline::is_damaged_spill;
 use hookgate_ingest::spill::DAMAGED;
+use hookgate_parking::file::layout as parking_file;
 use hookgate_payloads::{LARGE, SPILL};
 use hookgate_settings::problem::KeyPath;
 use hookgate_settings::{Problem, Settings};

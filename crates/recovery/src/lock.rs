@@ -6,8 +6,8 @@ use std::ops::Bound::Unbounded;
 use std::path::{Path, PathBuf};
 
 use hookgate_backup::BackupError;
-use hookgate_consumer::hosted::parking_file;
 use hookgate_embedded::snapshot::DATABASE;
+use hookgate_parking::file::layout as parking_file;
 use redb::StorageBackend as _;
 use redb::backends::FileBackend;
 

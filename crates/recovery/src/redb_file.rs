@@ -9,15 +9,16 @@ use std::path::Path;
 
 use hookgate_backup::BackupError;
 use hookgate_backup::store::{BackupStore, builder};
-use hookgate_consumer::hosted::parking_file::{self as parking, repair};
 use hookgate_embedded::identity::QueueIdentity;
 use hookgate_embedded::snapshot::NUMBERS;
+use hookgate_parking::file::layout as parking;
+use hookgate_parking::file::layout::repair;
 use hookgate_settings::Settings;
+use overlay::Overlay;
+use pages::{PageReader, TableTree};
 use redb::{ReadableDatabase as _, TableHandle as _, WriteTransaction};
 
 use super::{RecoveryError, first_line};
-use overlay::Overlay;
-use pages::{PageReader, TableTree};
 
 /// Returns what is damaged in a file that no process has open, if anything.
 pub(super) fn find_damage(

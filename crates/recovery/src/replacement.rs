@@ -17,7 +17,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
 use hookgate_backend::failpoint;
-use hookgate_consumer::hosted::parking_file::UNFINISHED;
+use hookgate_parking::file::layout::UNFINISHED;
 use hookgate_payloads::LARGE;
 use hookgate_process::clock::{Clock as _, SystemClock};
 use hookgate_process::directory::{STORE_ID, create_private_directory};

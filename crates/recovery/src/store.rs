@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use hookgate_consumer::hosted::parking_file;
+use hookgate_parking::file::layout as parking_file;
 use hookgate_payloads::{KEPT, LARGE, SPILL};
 use hookgate_settings::Settings;
 

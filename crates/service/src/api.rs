@@ -10,7 +10,6 @@ use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use hookgate_console::Console;
-use hookgate_consumer::hosted::ParkingHandle;
 use hookgate_control::{Api, ControlSettings, Follower, Host as _};
 use hookgate_ingest::pipeline::Gateway;
 use hookgate_listeners::readiness::{HealthProblems, Readiness};
@@ -18,14 +17,15 @@ use hookgate_plugin_host::Sandbox;
 use hookgate_process::clock::{Clock as _, SystemClock};
 use hookgate_settings::{Role, Severity};
 use hookgate_telemetry::target;
+use hookgate_worker::hosted::ParkingHandle;
+use host::TenantHost;
+use records::ControlRecords;
 use tokio::runtime::Runtime;
 use tokio::time::sleep;
 
 use super::backends::Backends;
 use super::worker::WorkerHost;
 use super::{ActiveConfig, ServiceError};
-use host::TenantHost;
-use records::ControlRecords;
 
 /// The interval at which problems are reported and deletions are continued.
 const TICK: Duration = Duration::from_secs(1);

@@ -3,13 +3,13 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use hookgate_consumer::hosted::ParkingHandle;
-use hookgate_consumer::worker::ParkingSettings;
 use hookgate_ingest::pipeline::Gateway;
 use hookgate_listeners::admin::WorkerSlot;
+use hookgate_parking::any::ParkingSettings;
 use hookgate_settings::aws_environment::AwsEnvironment;
 use hookgate_settings::{LoadedConfig, Problem, Role};
 use hookgate_telemetry::target;
+use hookgate_worker::hosted::ParkingHandle;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
 use super::backends::Backends;

@@ -2,11 +2,11 @@
 
 use std::collections::HashSet;
 
-use hookgate_consumer::hosted::{WorkerInstance, WorkerPlan};
 use hookgate_ingest::tenants::{Source, Tenants};
 use hookgate_plugin_host::SandboxError;
 use hookgate_providers::registry::{Registry, RejectedPlugin};
 use hookgate_settings::{LoadedConfig, Problem, Problems, Severity, s3_cache};
+use hookgate_worker::hosted::{WorkerInstance, WorkerPlan};
 
 use super::start::{ProblemPolicy, StartStage};
 

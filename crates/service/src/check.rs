@@ -8,8 +8,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hookgate_backend::inspect::Retention;
-use hookgate_consumer::broker::sqs::Redrive;
-use hookgate_consumer::hosted::check_history;
 use hookgate_ingest::tenants::Tenants;
 use hookgate_listeners::client;
 use hookgate_plugin_host::SandboxError;
@@ -20,6 +18,8 @@ use hookgate_settings::aws_environment::{AwsEnvironment, OFFLINE};
 use hookgate_settings::problem::KeyPath;
 use hookgate_settings::{LoadedConfig, Problem, Problems, Role, Severity, WorkerParts};
 use hookgate_telemetry::{SharedTelemetry, Telemetry};
+use hookgate_worker::hosted::check_history;
+use hookgate_worker_aws::sqs::Redrive;
 use tokio::time::timeout;
 
 use super::backends::Backends;

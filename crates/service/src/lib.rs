@@ -30,8 +30,13 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use api::ApiService;
+pub use api::records::expected_control_store;
 use arc_swap::ArcSwap;
-use hookgate_consumer::hosted::ParkingHandle;
+use backends::{BackendFindings, Backends};
+use certificates::Certificates;
+pub use check::{CheckScope, check, check_role};
+use consumers::ConsumerListenerConfig;
 use hookgate_ingest::pipeline::{Gateway, GatewayBuilder};
 use hookgate_ingest::tenants::Tenants;
 use hookgate_listeners::readiness::Readiness;
@@ -46,19 +51,12 @@ use hookgate_settings::aws_environment::AwsEnvironment;
 use hookgate_settings::s3_cache::LastGoodCopy;
 use hookgate_settings::{LoadedConfig, Problems, Role, Severity, WorkerParts};
 use hookgate_telemetry::{SharedTelemetry, Telemetry, target};
-use tokio::runtime::Runtime;
-
-use api::ApiService;
-use backends::{BackendFindings, Backends};
-use certificates::Certificates;
-use consumers::ConsumerListenerConfig;
+use hookgate_worker::hosted::ParkingHandle;
 use reload::Reloader;
 use start::{GatewayParts, ProblemPolicy, StartInputs, StartStage};
 use stores::{StoreGuard, StorePair};
+use tokio::runtime::Runtime;
 use worker::WorkerHost;
-
-pub use api::records::expected_control_store;
-pub use check::{CheckScope, check, check_role};
 
 /// How long shutdown waits for files that are still being read or compiled, so that a hung disk cannot prevent the
 /// exit.

@@ -1,10 +1,10 @@
 //! Converts the worker's preview of an event to the form that the management API and `hookgate routes test` share.
 
 use data_encoding::BASE64;
-use hookgate_consumer::hosted::preview as worker;
 use hookgate_control::{
     DestinationPreview, EventPreview, RequestPreview, RoutePreview, TenantConfig,
 };
+use hookgate_worker::hosted::preview as worker;
 
 /// `config` is `None` for a tenant of the file. Bodies are truncated to `max_body` bytes.
 pub fn describe(

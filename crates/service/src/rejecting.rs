@@ -3,10 +3,10 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use hookgate_consumer::hosted::ParkingHandle;
 use hookgate_ingest::pipeline::Gateway;
 use hookgate_listeners::admin::WorkerSlot;
 use hookgate_telemetry::{OutcomeLabel, target};
+use hookgate_worker::hosted::ParkingHandle;
 use tokio::time::{Instant, sleep};
 
 use super::backends::Backends;

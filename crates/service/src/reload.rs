@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use hookgate_config::watch::{SETTLED, WatchedFiles};
-use hookgate_consumer::hosted::PendingReload;
+use hookgate_engine::pending_reload::PendingReload;
 use hookgate_ingest::pipeline::Gateway;
 use hookgate_ingest::tenants::Tenants;
 use hookgate_listeners::readiness::Readiness;
@@ -26,6 +26,7 @@ use hookgate_settings::aws_environment::AwsEnvironment;
 use hookgate_settings::secret::SecretRef;
 use hookgate_settings::{LoadedConfig, Settings};
 use hookgate_telemetry::target;
+use remote::AwsRefresher;
 use tokio::signal::unix::Signal;
 use tokio::task::{JoinError, spawn_blocking};
 use tokio::time::Instant;
@@ -38,7 +39,6 @@ use super::compilers::compile;
 use super::start::{self, StartInputs};
 use super::worker::WorkerHost;
 use super::{ActiveConfig, history};
-use remote::AwsRefresher;
 
 /// The interval between attempts to fetch secrets while the gateway is not ready because they are missing.
 const STARTING: Duration = Duration::from_secs(2);

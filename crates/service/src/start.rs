@@ -8,7 +8,6 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use hookgate_consumer::hosted::WorkerPlan;
 use hookgate_control::ControlSettings;
 use hookgate_ingest::tenants::Tenants;
 use hookgate_plugin_host::keys::KeyCache;
@@ -21,6 +20,7 @@ use hookgate_settings::sources::{PreviousSources, SourceContext};
 use hookgate_settings::{LoadedConfig, Problems, Role, WorkerParts};
 use hookgate_telemetry::SharedTelemetry;
 use hookgate_tls::ServerCertificate;
+use hookgate_worker::hosted::WorkerPlan;
 
 use super::ActiveConfig;
 use super::consumers::ConsumerListenerConfig;

@@ -12,14 +12,13 @@ mod directories;
 mod guard;
 mod pair;
 
+pub use accept::{accept_parking_loss, accept_queue_loss};
+pub(super) use guard::StoreGuard;
 use hookgate_embedded::identity::QueueIdentity;
 use hookgate_settings::problem::KeyPath;
 use hookgate_settings::secret::Environment;
 use hookgate_settings::settings::WorkerQueue;
 use hookgate_settings::{Problem, Role, Settings};
-
-pub use accept::{accept_parking_loss, accept_queue_loss};
-pub(super) use guard::StoreGuard;
 pub use pair::{IdentityError, StorePair};
 
 /// Warns of each store on this machine that the other processes of a shared queue would need too.
@@ -37,7 +36,7 @@ pub(super) fn unshared(settings: &Settings) -> Vec<Problem> {
     }
     let sections = &settings.worker.sections;
     let has_worker = sections.delivers() && settings.role != Role::Gateway;
-    hookgate_consumer::hosted::LocalStores {
+    hookgate_worker::hosted::LocalStores {
         parking: has_worker && sections.parking_directory().is_some(),
         history: sections.history_directory().is_some(),
         payloads: settings

@@ -9,22 +9,21 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
+use broker::LocalBroker;
 use hookgate_backend::queue::consume::QueueId;
 use hookgate_backend::queue::{Browse, LimitsStatus};
-use hookgate_consumer::hosted::{
-    ParkingHandle, PendingReload, RemoteQueues, WorkerInstance, WorkerPlan,
-};
 use hookgate_control::Follower;
 use hookgate_embedded::Embedded;
+use hookgate_engine::pending_reload::PendingReload;
 use hookgate_history::Recorder;
 use hookgate_listeners::admin::WorkerSlot;
 use hookgate_settings::WorkerParts;
 use hookgate_telemetry::target;
+use hookgate_worker::hosted::{ParkingHandle, RemoteQueues, WorkerInstance, WorkerPlan};
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
 use super::stores::StoreGuard;
-use broker::LocalBroker;
 
 /// The place of the worker in a process, whether or not the configuration has one yet.
 pub(super) struct WorkerHost {

@@ -7,9 +7,9 @@ use std::path::Path;
 
 use hookgate_config::document::Document;
 use hookgate_config::watch::read_regular;
-use hookgate_consumer::hosted::preview::{Audience, Previewer};
-use hookgate_consumer::hosted::{TenantPlan, tables};
 use hookgate_control::{ControlSettings, Location, RouteCoverage, TenantConfig};
+use hookgate_worker::hosted::preview::{Audience, Previewer};
+use hookgate_worker::hosted::{TenantPlan, tables};
 
 use super::aws_environment::AwsEnvironment;
 use super::problem::Problems;

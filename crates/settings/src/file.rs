@@ -6,13 +6,13 @@ use std::path::PathBuf;
 use hookgate_backend::delivery::Ordering;
 use hookgate_config::document::Shape;
 use hookgate_config::units;
-use hookgate_consumer::hosted::tables;
 use hookgate_ingest::sender::ForwardedHeader;
 use hookgate_ingest::tenants::{
     ClaimOutage, InFlightPolicy, NoEventId, OverloadPolicy, RepeatPolicy, SameIdPolicy,
 };
 use hookgate_plugin_host::SignedBody;
 use hookgate_plugin_host::crypto::KeyForm;
+use hookgate_worker::hosted::tables;
 use serde::Deserialize;
 use units::{Rate, Size, Time, Ttl};
 

@@ -17,13 +17,13 @@ const SOURCE: &str = concat!(
 );
 
 const WORKER_SOURCE: &str = concat!(
-    include_str!("../../../consumer/src/config/file.rs"),
-    include_str!("../../../consumer/src/config/file/credentials.rs"),
-    include_str!("../../../consumer/src/config/file/destination.rs"),
-    include_str!("../../../consumer/src/config/file/history.rs"),
-    include_str!("../../../consumer/src/config/file/kafka.rs"),
-    include_str!("../../../consumer/src/config/file/reshape.rs"),
-    include_str!("../../../consumer/src/config/file/payloads.rs")
+    include_str!("../../../crates/worker/src/config/file.rs"),
+    include_str!("../../../crates/worker/src/config/file/credentials.rs"),
+    include_str!("../../../crates/worker/src/config/file/destination.rs"),
+    include_str!("../../../crates/worker/src/config/file/history.rs"),
+    include_str!("../../../crates/worker/src/config/file/kafka.rs"),
+    include_str!("../../../crates/worker/src/config/file/reshape.rs"),
+    include_str!("../../../crates/worker/src/config/file/payloads.rs")
 );
 
 /// The worker's tables in `hookgate.toml`, each with the name of its struct in [`WORKER_SOURCE`].
@@ -59,7 +59,7 @@ const WORKER_FILE_TABLES: [(&str, &str); 6] = [
 const INTRO: &str = "\
 # Configuration
 
-<!-- Generated from the comments in crates/settings/src and consumer/src/config. After changing them, run:
+<!-- Generated from the comments in crates/settings/src and crates/worker/src/config. After changing them, run:
      UPDATE=1 make test FILTER=reference:: -->
 
 Hookgate is configured with one TOML file, `hookgate.toml`. Unknown keys are errors. Durations and sizes are strings with a unit, such as

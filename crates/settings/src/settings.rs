@@ -12,7 +12,6 @@ use std::time::Duration;
 use hookgate_aws::AwsSettings;
 use hookgate_backend::delivery::{Name, Ordering};
 use hookgate_backend::queue::consume::QueuePolicy;
-use hookgate_consumer::hosted::WorkerSections;
 use hookgate_ingest::pipeline::Timing;
 use hookgate_ingest::pressure;
 use hookgate_ingest::sender::TrustedProxies;
@@ -28,16 +27,16 @@ use hookgate_plugin_host::ordering::KeyLocator;
 use hookgate_plugin_host::{SandboxLimits, SignedBody};
 use hookgate_providers::registry::PinnedDigests;
 use hookgate_tls::acme::AcmeSettings;
+use hookgate_worker::hosted::WorkerSections;
 
 use super::api::ApiSettings;
 use super::listen::ConsumerSettings;
 use super::problem::KeyPath;
+pub use super::queue::{QUEUE_LISTEN, QueueSettings};
 use super::secret::{SecretMap, SecretRef};
 use super::senders::SenderSettings;
-use super::tls::{CertificateSettings, TlsListener};
-
-pub use super::queue::{QUEUE_LISTEN, QueueSettings};
 pub use super::store::{RedisServers, StoreSettings};
+use super::tls::{CertificateSettings, TlsListener};
 
 /// The default for a signature's `max_age` and `max_future`.
 pub(super) const TOLERANCE: Duration = Duration::from_mins(5);

@@ -7,15 +7,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hookgate_backend::queue::consume::QueueId;
-use hookgate_consumer::aws::AccessKey;
-use hookgate_consumer::broker::sqs::QueueSettings as RemoteQueue;
-use hookgate_consumer::hosted::{
-    ApiUse, ParsedSections, RemoteQueues, RoutedSource, WorkerPlan, WorkerSections, tables,
-};
 use hookgate_history::HistorySettings;
 use hookgate_net::proxy::Proxy;
 use hookgate_providers::registry::Registry;
 use hookgate_providers::transforms;
+use hookgate_worker::hosted::{
+    ApiUse, ParsedSections, RemoteQueues, RoutedSource, WorkerPlan, WorkerSections, tables,
+};
+use hookgate_worker_aws::client::AccessKey;
+use hookgate_worker_aws::sqs::QueueSettings as RemoteQueue;
 
 use super::problem::{KeyPath, Problem, Problems};
 use super::secret::{Environment, SecretRef};

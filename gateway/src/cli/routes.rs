@@ -8,12 +8,12 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use hookgate_config::problem::io_reason;
-use hookgate_consumer::hosted::preview::Audience;
 use hookgate_control::{ControlStore, EventPreview, TenantConfig};
 use hookgate_message::{Message, escape};
 use hookgate_service::preview::describe;
 use hookgate_settings::LoadedConfig;
 use hookgate_settings::aws_environment::AwsEnvironment;
+use hookgate_worker::hosted::preview::Audience;
 
 use super::admin_client::{AdminClientError, exit_code, runtime};
 use super::api::ApiCommand as _;

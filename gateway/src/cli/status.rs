@@ -4,10 +4,10 @@ use std::cmp::Reverse;
 use std::io::{self, Write};
 use std::time::Duration;
 
-use hookgate_consumer::hosted::{DestinationStatus, WorkerStatus};
 use hookgate_ingest::spill::SpillStatus;
 use hookgate_listeners::admin::status::{QueueStatus, SourceStatus, StatusReport};
 use hookgate_message::escape;
+use hookgate_worker::hosted::{DestinationStatus, WorkerStatus};
 
 use super::admin_client::{AdminAddress, AdminClientError, exit_code, runtime};
 use super::table;

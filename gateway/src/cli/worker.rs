@@ -4,14 +4,15 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
-use hookgate_consumer::hosted::commands::{self, CommandError, WorkerLocator};
-use hookgate_consumer::hosted::{AdminEndpoint, WorkerPlan};
-use hookgate_consumer::worker::ParkingSettings;
 use hookgate_history::HistorySettings;
 use hookgate_net::proxy::Proxy;
+use hookgate_parking::any::ParkingSettings;
 use hookgate_service::stores::StorePair;
 use hookgate_settings::aws_environment::AwsEnvironment;
 use hookgate_settings::{LoadedConfig, Problem, Problems};
+use hookgate_worker::hosted::commands;
+use hookgate_worker::hosted::commands::{CommandError, WorkerLocator};
+use hookgate_worker::hosted::{AdminEndpoint, WorkerPlan};
 
 use super::admin_client::{self, running_config, running_history};
 use super::api::objects::{DESTINATIONS, ObjectCommand};

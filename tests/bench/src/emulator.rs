@@ -13,8 +13,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use data_encoding::HEXLOWER;
-use hookgate::store::dynamodb::{DynamoSettings, DynamoStore};
 use hookgate_aws::{self as aws, AwsSettings};
+use hookgate_aws_backend::dynamodb::{DynamoSettings, DynamoStore};
 use hookgate_backends::redis::Redis;
 use hookgate_process::clock::SystemClock;
 use hookgate_process::clock::skew::ClockSkew;

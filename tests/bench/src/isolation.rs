@@ -336,7 +336,7 @@ pub async fn large_backlog(gateway: &str, events: u32) -> Result<()> {
     let fill = async {
         site.burst(live..live + events, u32::MAX).await?;
         let admin = site.program.addresses[1];
-        while !hookgate::http::client::get(admin, "/destinations")
+        while !hookgate_listeners::client::get(admin, "/destinations")
             .await?
             .1
             .starts_with(format!("a0/app  paused  {events} ").as_bytes())

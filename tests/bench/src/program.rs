@@ -108,7 +108,7 @@ impl Program {
 
     /// Returns the value of a gateway's first metric whose line starts with `name`.
     pub async fn metric(&self, name: &str) -> Result<u64> {
-        let (_, page) = hookgate::http::client::get(self.addresses[1], "/metrics").await?;
+        let (_, page) = hookgate_listeners::client::get(self.addresses[1], "/metrics").await?;
         let value = |line: &str| line.strip_prefix(name)?.trim().parse().ok();
         let value = String::from_utf8_lossy(&page).lines().find_map(value);
         Ok(value.ok_or("no such metric")?)

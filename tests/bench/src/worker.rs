@@ -111,7 +111,8 @@ impl Worker {
     }
 
     pub async fn metric(&self, name: &str) -> Result<u32> {
-        let (_, page) = hookgate::http::client::get(self.program.addresses[0], "/metrics").await?;
+        let (_, page) =
+            hookgate_listeners::client::get(self.program.addresses[0], "/metrics").await?;
         let name = format!("hookgate_worker_{name} ");
         let value = str::from_utf8(&page)?
             .lines()

@@ -176,7 +176,7 @@ async fn providers_are_printed_as_json() {
     assert_eq!(printed.code, Some(0), "{}", printed.stderr);
     let reported: Value = serde_json::from_str(&printed.stdout).unwrap();
     let all = reported["providers"].as_array().unwrap();
-    assert_eq!(all.len(), hookgate::providers::shipped::all().count());
+    assert_eq!(all.len(), hookgate_providers::shipped::all().count());
     let own: Vec<_> = all.iter().filter(|one| !one["file"].is_null()).collect();
     assert_eq!(own.len(), 2, "{own:?}");
     assert_eq!(own[0]["name"], "github");

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use std::net::SocketAddr;
 use std::path::Path;
 
-use hookgate::http::client;
+use hookgate_listeners::client;
 use hookgate_tests::admin;
 use hookgate_tests::gateway::Gateway;
 use hookgate_tests::poll::{DEADLINE, until};

@@ -14,7 +14,7 @@ mod running;
 use std::fmt::Write as _;
 use std::path::Path;
 
-use hookgate::http::client;
+use hookgate_listeners::client;
 use hookgate_tests::gateway::{self, Gateway};
 use hookgate_tests::poll::DEADLINE;
 use hookgate_tests::provider::Connection;

@@ -10,7 +10,7 @@ use std::fs;
 use std::sync::{Arc, Mutex};
 
 use data_encoding::{BASE64, BASE64URL_NOPAD};
-use hookgate::http::client;
+use hookgate_listeners::client;
 use hookgate_process::clock::{Clock as _, SystemClock};
 use hookgate_tests::assert::assert_contains;
 use hookgate_tests::gateway::{self, Gateway};

@@ -9,7 +9,6 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use hookgate::providers::registry::Registry;
 use hookgate_plugin_host::crypto::Key;
 use hookgate_plugin_host::manifest::{SecretKind, SignedTime};
 use hookgate_plugin_host::sample::{self, SampleRequest, SampleValues};
@@ -17,6 +16,7 @@ use hookgate_plugin_host::{
     Manifest, Plugin as _, Sandbox, SandboxLimits, SourceSetup, WasmPlugin,
 };
 use hookgate_process::clock::{Clock as _, SystemClock};
+use hookgate_providers::registry::Registry;
 use hookgate_tests::gateway::{self, Gateway};
 use hookgate_tests::provider::{Connection, Response, Signed};
 use serde_json::Value;

@@ -8,7 +8,7 @@ use std::fs::{self, OpenOptions};
 use std::io::Write as _;
 use std::time::Duration;
 
-use hookgate::http::client;
+use hookgate_listeners::client;
 use hookgate_tests::gateway::Gateway;
 use hookgate_tests::poll::DEADLINE;
 use hookgate_tests::provider::{Connection, Signed};

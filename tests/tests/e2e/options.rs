@@ -4,7 +4,7 @@
 use std::path::Path;
 
 use data_encoding::BASE64URL_NOPAD;
-use hookgate::http::client;
+use hookgate_listeners::client;
 use hookgate_tests::cli;
 use hookgate_tests::gateway::{self};
 use hookgate_tests::poll::until;

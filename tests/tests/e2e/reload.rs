@@ -94,7 +94,7 @@ fn directory(at: &Path, n: usize, hmac: &[u8]) {
 }
 
 async fn readyz(gateway: &Gateway) -> Value {
-    let (status, body) = hookgate::http::client::get(gateway.admin, "/readyz")
+    let (status, body) = hookgate_listeners::client::get(gateway.admin, "/readyz")
         .await
         .unwrap();
     assert_eq!(

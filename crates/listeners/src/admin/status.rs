@@ -2,10 +2,10 @@
 
 use hookgate_backend::Backend;
 use hookgate_backend::queue::Browse;
-use hookgate_consumer::hosted::{WorkerInstance, WorkerStatus};
 use hookgate_ingest::spill::SpillStatus;
 use hookgate_ingest::tenants::Source;
 use hookgate_telemetry::OutcomeLabel;
+use hookgate_worker::hosted::{WorkerInstance, WorkerStatus};
 use serde::{Deserialize, Serialize};
 
 use super::AdminHandler;

@@ -8,8 +8,8 @@ use std::fs::File;
 use std::io;
 use std::path::Path;
 
-use hookgate_consumer::hosted::parking_file::is_intact;
 use hookgate_embedded::repair::read_or_zero;
+use hookgate_parking::file::layout::is_intact;
 use xxhash_rust::xxh3::xxh3_128;
 
 const PAGE: usize = 4096;

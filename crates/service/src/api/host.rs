@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use hookgate_backend::delivery::Name;
-use hookgate_consumer::hosted::{ParkingHandle, TenantMode, WorkerInstance};
 use hookgate_control::{
     ControlSettings, Host, Location, Provider, TenantChange, TenantConfig, TenantState, Validation,
 };
+use hookgate_engine::routing::tenant::TenantMode;
 use hookgate_history::Recorder;
 use hookgate_ingest::pipeline::Gateway;
 use hookgate_ingest::tenants::{Source, TenantQuota, Tenants};
@@ -23,11 +23,12 @@ use hookgate_providers::uploads::{Upload, Uploads};
 use hookgate_settings::api::ApiSettings;
 use hookgate_settings::{Role, Severity};
 use hookgate_telemetry::{Telemetry, target};
+use hookgate_worker::hosted::{ParkingHandle, WorkerInstance};
+use plugins::TenantPlugins;
 
 use super::providers;
 use crate::ActiveConfig;
 use crate::backends::Backends;
-use plugins::TenantPlugins;
 
 /// One version of the configuration, with the built-in plugins that tenants have needed since.
 pub(super) struct TenantContext {

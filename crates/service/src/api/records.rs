@@ -3,12 +3,12 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use hookgate_consumer::hosted::ParkingHandle;
 use hookgate_control::{ExpectedStore, Follower};
 use hookgate_embedded::identity::QueueIdentity;
 use hookgate_settings::aws_environment::AwsEnvironment;
 use hookgate_settings::{LoadedConfig, Settings};
 use hookgate_telemetry::target;
+use hookgate_worker::hosted::ParkingHandle;
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 

@@ -2,12 +2,13 @@
 //!
 //! Each function returns a description of its changes, which is empty if the store is not lost.
 
-use hookgate_consumer::hosted::{ParkingHandle, parking_file};
-use hookgate_consumer::parking::ParkingError;
+use hookgate_delivery::parking::ParkingError;
 use hookgate_embedded::identity::QueueIdentity;
 use hookgate_embedded::loss;
+use hookgate_parking::file::layout as parking_file;
 use hookgate_process::clock::millis;
 use hookgate_settings::Settings;
+use hookgate_worker::hosted::ParkingHandle;
 
 use super::comparison::{StoreComparison, StoreMismatch};
 use super::pair::{IdentityError, StorePair, block_on};

@@ -1,7 +1,7 @@
 //! Decides from their records whether an embedded queue and a parking store belong together.
 
-use hookgate_consumer::hosted::ParkingIdentity;
 use hookgate_embedded::identity::{QueueIdentity, RecordedParking};
+use hookgate_parking::identity::ParkingIdentity;
 
 /// Higher sequence numbers come from SQS. The embedded queue cannot continue after them.
 const MAX_SEQUENCE: u64 = 1 << 53;

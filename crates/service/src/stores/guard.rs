@@ -7,13 +7,13 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hookgate_consumer::hosted::ParkingHandle;
-use hookgate_consumer::worker::ParkingSettings;
 use hookgate_embedded::Embedded;
 use hookgate_embedded::identity::{QueueIdentity, RecordedParking};
 use hookgate_listeners::readiness::Readiness;
+use hookgate_parking::any::ParkingSettings;
 use hookgate_settings::Role;
 use hookgate_telemetry::target;
+use hookgate_worker::hosted::ParkingHandle;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep};
 

@@ -5,16 +5,17 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use hookgate_backend::store::StoreError;
-use hookgate_consumer::hosted::{ParkingHandle, parking_file};
-use hookgate_consumer::parking::ParkingError;
-use hookgate_consumer::worker::ParkingSettings;
 use hookgate_control::Location;
+use hookgate_delivery::parking::ParkingError;
 use hookgate_embedded::identity::QueueIdentity;
 use hookgate_embedded::{DatabaseOpenError, loss};
 use hookgate_net::proxy::Proxy;
+use hookgate_parking::any::ParkingSettings;
+use hookgate_parking::file::layout as parking_file;
 use hookgate_settings::secret::Environment;
 use hookgate_settings::settings::WorkerQueue;
 use hookgate_settings::{Role, Settings};
+use hookgate_worker::hosted::ParkingHandle;
 
 use super::comparison::{StoreComparison, StoreMismatch};
 use super::control_record::ControlRecord;

@@ -8,9 +8,9 @@ use hookgate_backend::queue::QueueError;
 use hookgate_backend::queue::consume::{
     Consume, HandleError, QueueId, ReceiptHandle, ReceiveRequest, ReceivedMessage,
 };
-use hookgate_consumer::broker::{Broker, BrokerError, Pulled};
-use hookgate_consumer::engine::Limits;
-use hookgate_consumer::event::Event;
+use hookgate_delivery::broker::{Broker, BrokerError, Pulled};
+use hookgate_delivery::event::Event;
+use hookgate_engine::limits::Limits;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 

@@ -8,13 +8,13 @@ use hookgate_backup::BackupError;
 use hookgate_backup::receive::receive;
 use hookgate_backup::stopped::{self, StoppedStore, StoreLock};
 use hookgate_backup::store::BackupStore;
-use hookgate_consumer::hosted::parking_file::ADMIN_FILE;
-use hookgate_consumer::worker::ParkingSettings;
 use hookgate_listeners::admin::backup::{
     EARLIER_MEDIA_TYPE, INCLUDED_HEADER, MEDIA_TYPE, OMITTED_HEADER, PATH,
 };
 use hookgate_listeners::client::download::Download;
 use hookgate_message::escape;
+use hookgate_parking::any::ParkingSettings;
+use hookgate_parking::file::layout::ADMIN_FILE;
 use hookgate_recovery::store::LocalStore;
 use hookgate_service::stores::StorePair;
 use hookgate_settings::Settings;

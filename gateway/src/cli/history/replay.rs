@@ -2,11 +2,11 @@
 
 use std::io::Write;
 
-use hookgate_consumer::hosted::commands::{note, operator};
 use hookgate_control::ControlStore;
 use hookgate_history::{EventSummary, Filter, Gap, HistoryStore, ReplayRequest, State};
 use hookgate_message::escape;
 use hookgate_process::clock::{Clock as _, SystemClock};
+use hookgate_worker::hosted::commands::{note, operator};
 use serde::Serialize;
 
 use super::filter::{self, EventFilter};

@@ -6,9 +6,9 @@ use std::io::Write;
 use std::time::{Duration, Instant};
 
 use clap::{Args, Subcommand};
-use hookgate_consumer::hosted::commands::{note, operator};
 use hookgate_history::{HistoryStore, Replay, ReplayOutcome, ReplayState};
 use hookgate_process::clock::{Clock as _, SystemClock};
+use hookgate_worker::hosted::commands::{note, operator};
 use serde_json::json;
 
 use super::progress::{Progress, bar};

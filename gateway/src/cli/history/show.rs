@@ -2,9 +2,9 @@
 
 use std::io::{self, Write};
 
-use hookgate_consumer::hosted::commands::readable;
 use hookgate_history::{Payload, Timeline, TimelineEntry};
 use hookgate_message::escape;
+use hookgate_worker::hosted::commands::readable;
 
 use super::{count, time};
 use crate::cli::table;

@@ -69,7 +69,7 @@ async fn start(
     let reload = ms(began.elapsed());
     sleep(SETTLE * 2).await;
     let (after, peak) = (gateway.mebibytes("VmRSS:")?, gateway.mebibytes("VmHWM:")?);
-    let (_, page) = hookgate::http::client::get(gateway.addresses[1], "/metrics").await?;
+    let (_, page) = hookgate_listeners::client::get(gateway.addresses[1], "/metrics").await?;
     table.push(
         tenants.to_string(),
         [

@@ -120,9 +120,9 @@ fn time(gateway: &str, config: &Path, command: &str) -> Result<Duration> {
 
 /// Opens the history that a configuration file names.
 pub fn open(config: &Path) -> Result<(HistoryStore, Retention)> {
-    let loaded = hookgate::config::open(config).map_err(|problems| problems.to_string())?;
+    let loaded = hookgate_settings::open(config).map_err(|problems| problems.to_string())?;
     let settings = loaded
-        .history(&hookgate::config::secret::ProcessEnvironment)
+        .history(&hookgate_settings::secret::ProcessEnvironment)
         .map_err(|problems| problems.to_string())?;
     let settings = settings.ok_or("no history")?;
     Ok((

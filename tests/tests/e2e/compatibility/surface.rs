@@ -51,7 +51,7 @@ async fn commands_and_flags() -> Vec<String> {
 pub async fn metrics(gateway: &Gateway, worker: &Worker) -> BTreeSet<String> {
     let mut names = BTreeSet::new();
     for admin in [gateway.admin, worker.admin] {
-        let response = hookgate::http::client::get(admin, "/metrics").await;
+        let response = hookgate_listeners::client::get(admin, "/metrics").await;
         let metrics = String::from_utf8_lossy(&response.expect("metrics").1).into_owned();
         let types = metrics
             .lines()

@@ -4,10 +4,10 @@
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::OnceLock;
 
-use hookgate::http::client;
 use hookgate_backends::aws::Aws;
 use hookgate_backends::proxy::{Fault, FaultProxy, Plan, Protocol};
 use hookgate_backends::redis::Redis;
+use hookgate_listeners::client;
 use hookgate_tests::assert::assert_contains;
 use hookgate_tests::gateway;
 use http::{HeaderMap, HeaderValue, Method};

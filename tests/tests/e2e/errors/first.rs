@@ -253,10 +253,7 @@ async fn shipped_providers_are_listed_shown_and_written_without_any_file() {
     let rows = listed
         .lines()
         .skip_while(|line| !line.starts_with("PROVIDER"));
-    assert_eq!(
-        rows.count(),
-        1 + hookgate::providers::shipped::all().count()
-    );
+    assert_eq!(rows.count(), 1 + hookgate_providers::shipped::all().count());
     assert_contains(&listed, "\ngithub ");
     let shown = transcript(at, &["plugin", "inspect", "whatsapp"]).await;
     assert_contains(&shown, "\nname              whatsapp\n");

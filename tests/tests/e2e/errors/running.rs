@@ -3,7 +3,7 @@
 
 use std::net::TcpListener;
 
-use hookgate::http::client;
+use hookgate_listeners::client;
 use hookgate_tests::gateway;
 use hookgate_tests::poll::until;
 use hookgate_tests::provider::Connection;

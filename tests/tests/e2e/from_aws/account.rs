@@ -3,9 +3,9 @@
 use std::fs;
 use std::net::SocketAddr;
 
-use hookgate::http::client;
 use hookgate_backends::aws::Aws;
 use hookgate_backends::proxy::{FaultProxy, Plan, Protocol};
+use hookgate_listeners::client;
 use hookgate_tests::assert::assert_contains;
 use hookgate_tests::cli;
 use hookgate_tests::gateway::{self, Gateway};

@@ -129,7 +129,7 @@ async fn a_gateway_that_starts_during_an_outage_is_ready_and_spills() {
     let deployment = OutageFixture::start().await;
     deployment.signal(Signal::STOP);
     let gateway = deployment.serve("").await;
-    let readiness = hookgate::http::client::get(gateway.admin, "/readyz").await;
+    let readiness = hookgate_listeners::client::get(gateway.admin, "/readyz").await;
     assert_eq!(readiness.unwrap().0, 200);
     let sent = send_for(&gateway, 'a', Duration::ZERO).await;
     deployment.signal(Signal::CONT);

@@ -4,7 +4,7 @@
 use std::io::Write as _;
 
 use data_encoding::{BASE64, HEXLOWER};
-use hookgate::http::client;
+use hookgate_listeners::client;
 use hookgate_tests::provider::Signed;
 use hookgate_tests::sign;
 use hookgate_tests::sign::{hmac_sha1_base64, hmac_sha256, hmac_sha256_hex};

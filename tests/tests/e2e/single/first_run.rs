@@ -2,9 +2,9 @@
 
 use std::fs;
 
-use hookgate::providers::registry::Registry;
 use hookgate_plugin_host::Manifest;
 use hookgate_plugin_host::manifest::SecretKind;
+use hookgate_providers::registry::Registry;
 use hookgate_tests::assert::assert_contains;
 
 use super::*;

@@ -9,10 +9,10 @@ use super::*;
 /// The fail points of both halves. An empty name stands for SIGKILL at a random moment.
 const FAIL_POINTS: [&str; 10] = [
     "",
-    hookgate::failpoint::BEFORE_COMMIT,
-    hookgate::failpoint::INSIDE_COMMIT,
-    hookgate::failpoint::AFTER_COMMIT,
-    hookgate::failpoint::BEFORE_ANSWER,
+    hookgate_backend::failpoint::BEFORE_COMMIT,
+    hookgate_backend::failpoint::INSIDE_COMMIT,
+    hookgate_backend::failpoint::AFTER_COMMIT,
+    hookgate_backend::failpoint::BEFORE_ANSWER,
     worker::AFTER_RECEIVE,
     worker::BEFORE_EFFECT,
     worker::AFTER_EFFECT,

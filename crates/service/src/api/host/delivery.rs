@@ -6,19 +6,19 @@ use std::sync::OnceLock;
 
 use async_trait::async_trait;
 use data_encoding::BASE64;
-use hookgate_consumer::event::Event;
-use hookgate_consumer::hosted::preview::Audience;
-use hookgate_consumer::hosted::{
-    DetailedReport, ParkingHandle, SampleResult, SkippedPart, StoredDestination,
-};
-use hookgate_consumer::parking::command::{Command, CommandKind, KeyFilter, Row};
-use hookgate_consumer::parking::{self, KeyState, ParkingError};
 use hookgate_control::{
     DeliveryError, DeliveryHost, DestinationStatus, EventPreview, ParkedAction, ParkedEvent,
     ParkedKey, ParkedPage, ParkedRequest, PreviewInput, QueueStatus, RouteCoverage, SkippedItem,
     TenantConfig, TestResult, Timestamp,
 };
+use hookgate_delivery::event::Event;
+use hookgate_delivery::parking;
+use hookgate_delivery::parking::command::report::{DetailedReport, SkippedPart};
+use hookgate_delivery::parking::command::{Command, CommandKind, KeyFilter, Row};
+use hookgate_delivery::parking::{KeyState, ParkingError};
 use hookgate_process::clock::millis;
+use hookgate_worker::hosted::preview::Audience;
+use hookgate_worker::hosted::{ParkingHandle, SampleResult, StoredDestination};
 
 use super::TenantHost;
 use crate::preview::describe;

@@ -206,7 +206,7 @@ impl Installation {
 
     /// Returns each metric with its type, and each series with each of its labels' names.
     pub async fn metrics(&self) -> BTreeSet<String> {
-        let response = hookgate::http::client::get(self.gateway().admin, "/metrics").await;
+        let response = hookgate_listeners::client::get(self.gateway().admin, "/metrics").await;
         let (_, page) = response.unwrap();
         let mut names = BTreeSet::new();
         for line in String::from_utf8_lossy(&page).lines() {

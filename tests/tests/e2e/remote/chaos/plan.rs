@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use fastrand::Rng;
-use hookgate::failpoint;
+use hookgate_backend::failpoint;
 use hookgate_backends::proxy::{self, Fault};
 use hookgate_tests::provider::Signed;
 
