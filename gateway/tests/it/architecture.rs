@@ -1,4 +1,4 @@
-//! Checks the structure of the workspace's source code: module layers, import cycles, type names and log targets.
+//! Checks the structure of the workspace's source code: dependencies, import cycles, type names and log targets.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -120,29 +120,59 @@ fn imports(modules: &[Module]) -> BTreeSet<(String, String)> {
     imports
 }
 
-#[test]
-fn gateway_modules_import_only_from_lower_layers() {
-    let root = include_str!("../../src/lib.rs");
-    let diagram = root.split("```text\n").last().unwrap();
-    let lines: Vec<_> = diagram.split("```").next().unwrap().lines().collect();
-    let depth = |module: &str| {
-        let names_it = |line: &&str| line.split_whitespace().any(|name| name == module);
-        let depth = lines.iter().position(names_it);
-        depth.unwrap_or_else(|| panic!("`{module}` is in no layer of lib.rs"))
-    };
-    for module in root
-        .lines()
-        .filter_map(|line| line.strip_prefix("pub mod "))
-    {
-        depth(module.trim_end_matches(';'));
+/// Returns a crate's dependencies and those of the workspace crates among them, except for optional ones.
+fn dependencies(name: &str) -> BTreeSet<String> {
+    let crates = crates();
+    let mut found = BTreeSet::new();
+    let mut pending = vec![&crates[name]];
+    while let Some(directory) = pending.pop() {
+        let manifest = fs::read_to_string(directory.join("Cargo.toml")).unwrap();
+        let manifest: toml::Table = manifest.parse().unwrap();
+        for (dependency, options) in manifest["dependencies"].as_table().unwrap() {
+            if options.get("optional").is_none() && found.insert(dependency.clone()) {
+                pending.extend(crates.get(&dependency.replace('-', "_")));
+            }
+        }
     }
-    let mut upward = imports(&modules(&crates()["hookgate"]));
-    assert!(upward.contains(&("cli".into(), "service".into())));
-    upward.retain(|(from, to)| !from.contains("::") && depth(from) >= depth(to));
-    assert!(
-        upward.is_empty(),
-        "the first imports the second: {upward:?}"
-    );
+    found
+}
+
+#[test]
+fn the_engine_depends_on_no_io_library_and_the_plugin_host_not_on_aws() {
+    let uses = |name, library| {
+        dependencies(name)
+            .iter()
+            .any(|dependency| dependency.contains(library))
+    };
+    for library in [
+        "aws", "hyper", "kafka", "postgres", "redb", "redis", "rustls", "sqlite",
+    ] {
+        assert!(uses("hookgate", library), "{library}");
+        assert!(!uses("hookgate_engine", library), "{library}");
+    }
+    assert!(!uses("hookgate_plugin_host", "aws"));
+}
+
+#[test]
+fn crates_depend_only_on_those_listed_below_them_in_the_architecture() {
+    let page = include_str!("../../../ARCHITECTURE.md");
+    let row = |name: &str| {
+        let directory = name
+            .get("hookgate-".len()..)
+            .unwrap_or("gateway")
+            .replace('_', "-");
+        page.find(&format!("\n| `{directory}` |"))
+            .unwrap_or_else(|| panic!("ARCHITECTURE.md lacks {name}"))
+    };
+    for name in crates().keys() {
+        let own_row = row(name);
+        for dependency in dependencies(name)
+            .iter()
+            .filter(|name| name.starts_with("hookgate"))
+        {
+            assert!(own_row < row(dependency), "{name} depends on {dependency}");
+        }
+    }
 }
 
 #[test]
@@ -161,20 +191,6 @@ fn no_crate_has_an_import_cycle() {
         cycles.is_empty(),
         "the first imports the second: {cycles:?}"
     );
-}
-
-#[test]
-fn shared_crates_depend_on_neither_program_and_the_worker_not_on_the_gateway() {
-    for (name, directory) in crates() {
-        let manifest = fs::read_to_string(directory.join("Cargo.toml")).unwrap();
-        let manifest: toml::Table = manifest.parse().unwrap();
-        let depends_on = |other: &str| manifest["dependencies"].get(other).is_some();
-        assert!(!depends_on("hookgate"), "{name}");
-        assert!(
-            name == "hookgate" || !depends_on("hookgate-consumer"),
-            "{name}"
-        );
-    }
 }
 
 #[test]
@@ -242,21 +258,21 @@ fn every_released_log_target_still_exists() {
 #[test]
 fn the_service_and_the_pipeline_log_only_with_documented_targets() {
     let manual = include_str!("../../../docs/operations/monitoring.md");
-    let mut documented = 0;
-    for module in modules(&crates()["hookgate"]) {
-        if module.path.starts_with("service") || module.path.starts_with("pipeline") {
-            let hint = "use a target of `telemetry::target`";
+    for name in ["hookgate_service", "hookgate_ingest"] {
+        for module in modules(&crates()[name]) {
+            let hint = "use a target of `hookgate_telemetry::target`";
             assert!(
                 !logs_with_default_target(&module),
                 "{}: {hint}",
                 module.path
             );
-        } else if module.path == "telemetry::target" {
-            for target in fixed_targets(&module) {
-                assert!(manual.contains(&format!("| `{target}` |")), "{target}");
-                documented += 1;
-            }
         }
     }
-    assert!(documented > 0);
+    let telemetry = modules(&crates()["hookgate_telemetry"]);
+    let module = telemetry.iter().find(|module| module.path == "target");
+    let targets: Vec<_> = fixed_targets(module.unwrap()).collect();
+    assert!(!targets.is_empty());
+    for target in targets {
+        assert!(manual.contains(&format!("| `{target}` |")), "{target}");
+    }
 }
