@@ -68,7 +68,7 @@ python3 - "$prefix/share/doc/hookgate" <<'PYTHON' || wrong "an SBOM or a list of
 import json, sys
 
 for program, holds, lacks in [
-    ("hookgate", {"wasmtime", "ring", "hookgate-stripe", "wit-bindgen", "hookgate-consumer", "tokio-postgres"}, {"proptest", "cc", "serde_derive"}),
+    ("hookgate", {"wasmtime", "ring", "hookgate-stripe", "wit-bindgen", "hookgate-worker", "tokio-postgres"}, {"proptest", "cc", "serde_derive"}),
     ("hookgate-worker", {"tokio-postgres", "ring"}, {"wasmtime", "hookgate-stripe", "proptest", "cc"}),
 ]:
     sbom = json.load(open(f"{sys.argv[1]}/{program}.cdx.json"))
