@@ -64,6 +64,7 @@ pub use model::document::{TenantConfig, TenantDocument};
 pub use model::state::TenantState;
 pub use operations::sessions::Session;
 pub use problem::{Finding, ProblemDetails};
+pub use store::parking_records::ParkingRecord;
 pub use store::plugins::PluginVersion;
 pub use store::{ControlStore, back_up};
 pub use time::Timestamp;

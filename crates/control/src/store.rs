@@ -3,6 +3,7 @@
 pub(crate) mod audit;
 mod database;
 pub(crate) mod identity;
+pub(crate) mod parking_records;
 pub(crate) mod plugins;
 pub(crate) mod sessions;
 pub(crate) mod tenants;

@@ -1,6 +1,4 @@
-//! Reads and writes the store's id, the stores that it replaces, and its record of parking stores.
-
-use std::collections::BTreeMap;
+//! Reads and writes the store's id, and the stores that it replaces.
 
 use hookgate_sql::row;
 
@@ -12,9 +10,6 @@ use crate::keys::random_hex;
 
 /// The first schema version with an identity.
 const SINCE_VERSION: i64 = 4;
-
-/// The first schema version that records parking stores.
-const PARKING_IDS_SINCE_VERSION: i64 = 5;
 
 /// The id of a control store, as `RANDOM-CREATED_AT-ADOPTED_VERSION`. It is empty in a store or snapshot of release 0.3.0.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -119,52 +114,6 @@ impl ControlStore {
         rows.iter()
             .map(|row| Ok((row.text(0)?.to_owned(), row.unsigned(1)?)))
             .collect()
-    }
-
-    /// Returns the parking store's id that is recorded under `name`, which becomes `found` if there is none. Concurrent callers
-    /// get the same result. A store that has not been upgraded records nothing.
-    pub fn parking_id_or_insert(&self, name: &str, found: Option<&str>) -> Result<Option<String>> {
-        if self.version < PARKING_IDS_SINCE_VERSION {
-            return Ok(None);
-        }
-        match (self.parking_ids()?.remove(name), found) {
-            (None, Some(id)) => self.change_parking_ids(|ids| {
-                Some(
-                    ids.entry(name.to_owned())
-                        .or_insert_with(|| id.to_owned())
-                        .clone(),
-                )
-            }),
-            (recorded, _) => Ok(recorded),
-        }
-    }
-
-    /// Removes the parking store's id that is recorded under `name`.
-    pub fn remove_parking_id(&self, name: &str) -> Result<()> {
-        self.change_parking_ids(|ids| ids.remove(name)).map(drop)
-    }
-
-    fn parking_ids(&self) -> Result<BTreeMap<String, String>> {
-        let row = self
-            .database
-            .query("SELECT parking_ids FROM {head}", &[])?
-            .pop();
-        let row = row.ok_or(ControlLoss::Incomplete)?;
-        Ok(serde_json::from_str(row.text(0)?).unwrap_or_default())
-    }
-
-    fn change_parking_ids<T>(
-        &self,
-        change: impl FnOnce(&mut BTreeMap<String, String>) -> T,
-    ) -> Result<T> {
-        self.database.write(|| {
-            let mut ids = self.parking_ids()?;
-            let result = change(&mut ids);
-            let text = serde_json::json!(ids).to_string();
-            self.database
-                .query("UPDATE {head} SET parking_ids = $1", &row![&*text].0)?;
-            Ok(result)
-        })
     }
 
     /// Sets the id, unless another process has been faster.

@@ -169,13 +169,19 @@ fn a_store_of_version_4_records_parking_ids_after_its_upgrade() {
     store.execute("DELETE FROM {schema_versions} WHERE version = 5");
     store.execute("ALTER TABLE {head} DROP COLUMN parking_ids");
     let store = ControlStore::open_existing(&location).unwrap().unwrap();
-    assert_eq!(
-        store.parking_id_or_insert("queue", Some("a")).unwrap(),
-        None
-    );
+    let insert = |store: &ControlStore, id: &str| {
+        let record = crate::ParkingRecord {
+            id: id.into(),
+            ..Default::default()
+        };
+        store
+            .replace_parking_record("queue", None, Some(record))
+            .unwrap()
+    };
+    assert!(!insert(&store, "a"));
+    assert_eq!(store.parking_record("queue").unwrap(), None);
     let store = store.upgrade().unwrap();
-    for found in ["b", "c"] {
-        let recorded = store.parking_id_or_insert("queue", Some(found)).unwrap();
-        assert_eq!(recorded.as_deref(), Some("b"));
-    }
+    assert!(insert(&store, "b"));
+    assert!(!insert(&store, "c"));
+    assert_eq!(store.parking_record("queue").unwrap().unwrap().id, "b");
 }

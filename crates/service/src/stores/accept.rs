@@ -73,7 +73,7 @@ pub fn accept_parking_loss(pair: &StorePair) -> Result<Vec<String>, IdentityErro
         if let Some(record) = pair.control_record() {
             return match pair.compare_with_control(&record, &store, false).await {
                 Err(IdentityError::Mismatch { .. }) => {
-                    record.remove().await?;
+                    record.replace(record.get().await?, None).await?;
                     Ok(vec![
                         "the next start uses the parking store that is there now".into(),
                     ])

@@ -6,6 +6,9 @@ use hookgate_parking::identity::ParkingIdentity;
 /// Higher sequence numbers come from SQS. The embedded queue cannot continue after them.
 const MAX_SEQUENCE: u64 = 1 << 53;
 
+pub(super) const OLDER_PARKING: &str = "the parking store was restored from an older copy: events that it received after \
+    that copy are missing, and others may be delivered again";
+
 /// A reason not to start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StoreMismatch {
@@ -78,10 +81,7 @@ impl StoreComparison {
                 recorded.location, self.location
             )),
             Some(recorded) if recorded.generation > self.parking.generation => warnings.push(
-                "the parking store was restored from an older copy: events that it received after that copy are \
-                 missing, and others may be delivered again"
-                    .into(),
-            ),
+OLDER_PARKING.into()            ),
             _ => {}
         }
         if self.used_sequence() > self.sequence {

@@ -17,7 +17,7 @@ use hookgate_worker::hosted::ParkingHandle;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep};
 
-use super::comparison::{StoreComparison, StoreMismatch};
+use super::comparison::{OLDER_PARKING, StoreComparison, StoreMismatch};
 use super::pair::{IdentityError, QUEUE_MARKER, StorePair, TIMEOUT};
 
 /// The time between attempts at the first comparison.
@@ -145,8 +145,20 @@ impl StoreGuard {
             ..
         } = attached;
         if let Some(record) = pair.control_record() {
-            if pair.compare_with_control(&record, store, true).await? {
+            if let Some((recorded, found)) = pair.compare_with_control(&record, store, true).await?
+            {
                 *compared_at = Some(Instant::now());
+                if found.generation < recorded.generation {
+                    tracing::warn!(target: target::SERVE, "{OLDER_PARKING}");
+                }
+                if pair.has_worker() {
+                    let generation = recorded.generation.max(found.generation) + 1;
+                    let write =
+                        pair.within(TIMEOUT, store.set_generation(generation, found.sequence));
+                    record
+                        .advance(recorded, generation, Box::pin(write))
+                        .await?;
+                }
             }
             return Ok(());
         }

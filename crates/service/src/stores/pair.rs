@@ -5,13 +5,14 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use hookgate_backend::store::StoreError;
-use hookgate_control::Location;
+use hookgate_control::{Location, ParkingRecord};
 use hookgate_delivery::parking::ParkingError;
 use hookgate_embedded::identity::QueueIdentity;
 use hookgate_embedded::{DatabaseOpenError, loss};
 use hookgate_net::proxy::Proxy;
 use hookgate_parking::any::ParkingSettings;
 use hookgate_parking::file::layout as parking_file;
+use hookgate_parking::identity::ParkingIdentity;
 use hookgate_settings::secret::Environment;
 use hookgate_settings::settings::WorkerQueue;
 use hookgate_settings::{Role, Settings};
@@ -130,31 +131,41 @@ impl StorePair {
     }
 
     /// Fails if the control store records another parking store. With `adopts`, it records this one if it has none.
-    /// Returns whether there is a record.
+    /// Returns the record, if there is one, with the state of the parking store.
     pub(super) async fn compare_with_control(
         &self,
         record: &ControlRecord,
         store: &ParkingHandle,
         adopts: bool,
-    ) -> Result<bool, IdentityError> {
-        let get_or_insert = |id| tokio::time::timeout(TIMEOUT, record.get_or_insert(id));
-        // The record is read first, because a concurrent first start writes it last.
-        let mut recorded = get_or_insert(None).await.map_err(io::Error::from)??;
-        let found = self.within(TIMEOUT, store.identity()).await?.id;
-        if adopts && recorded.is_none() && found.is_some() {
-            recorded = get_or_insert(found.clone())
-                .await
-                .map_err(io::Error::from)??;
+    ) -> Result<Option<(ParkingRecord, ParkingIdentity)>, IdentityError> {
+        // The record is read first, because other processes write it last.
+        let mut recorded = record.get().await?;
+        let mut found = self.within(TIMEOUT, store.identity()).await?;
+        if adopts
+            && recorded.is_none()
+            && let Some(id) = found.id.clone()
+        {
+            record
+                .replace(
+                    None,
+                    Some(ParkingRecord {
+                        id,
+                        ..ParkingRecord::default()
+                    }),
+                )
+                .await?;
+            recorded = record.get().await?;
+            found = self.within(TIMEOUT, store.identity()).await?;
         }
-        match (recorded, found) {
-            (None, _) => Ok(false),
+        match (recorded, &found.id) {
+            (None, _) => Ok(None),
             (Some(_), None) => Err(self.error(StoreMismatch::ParkingLost)),
-            (recorded, found) if recorded == found => Ok(true),
+            (Some(recorded), Some(id)) if recorded.id == *id => Ok(Some((recorded, found))),
             _ => Err(self.error(StoreMismatch::OtherParking)),
         }
     }
 
-    fn has_worker(&self) -> bool {
+    pub(super) fn has_worker(&self) -> bool {
         self.delivers && self.role != Role::Gateway
     }
 
@@ -190,6 +201,10 @@ impl StorePair {
             Some((url, _)) => format!("the queue {url}"),
             None => format!("the embedded queue in {queue}"),
         };
+        // The sequence numbers of SQS do not show whether events are from before the upgrade.
+        let early_copy = self.control_record().map_or("", |_| {
+            "\nhint: a backup made with release 0.3.0 has no id; that command accepts it, and keeps its events"
+        });
         let message = match kind {
             StoreMismatch::QueueLost => format!(
                 "the embedded queue in {queue} is missing or empty, but the parking store in {parking} belongs to one\n\
@@ -199,7 +214,7 @@ impl StorePair {
             StoreMismatch::ParkingLost => format!(
                 "the parking store in {parking} is missing or empty, although it was used before\n\
                  hint: check [parking], {restore}, or give up its backlogs, parked events and pauses with \
-                 `hookgate stores accept-loss parking`"
+                 `hookgate stores accept-loss parking`{early_copy}"
             ),
             StoreMismatch::OtherQueue => format!(
                 "the parking store in {parking} belongs to another queue than the embedded queue in {queue}\n\

@@ -1,7 +1,8 @@
 //! Tests a payload store that is full, failing or unreachable.
 
 use hookgate_tests::assert::assert_contains;
-use hookgate_tests::poll::until;
+use hookgate_tests::http_server::MockServer;
+use hookgate_tests::poll::{DEADLINE, until, until_within};
 
 use super::backends::{failing_s3, in_s3, shared_s3};
 use super::*;
@@ -74,4 +75,22 @@ async fn the_worker_waits_for_an_unreachable_store_instead_of_parking() {
     assert_contains(&site.run("parked list").await, "0 keys");
     let _gateway = site.restart(gateway, &[&reachable, DELIVER]).await;
     site.receives(&large_event("a1"), 1).await;
+}
+
+#[tokio::test]
+async fn a_bucket_that_loses_its_objects_is_reported() {
+    let server = MockServer::start(|request| {
+        Some(if request.line().starts_with("PUT") {
+            (200, String::new())
+        } else {
+            (404, "<Error><Code>NoSuchKey</Code></Error>".to_owned())
+        })
+    });
+    let server = server.await.unwrap();
+    let endpoint = format!("http://{}", server.address);
+    let site = AppSite::new(&[&in_s3(&endpoint, "lost"), DELIVER]).await;
+    let _gateway = site.serve().await;
+    let is_reported =
+        async || site.log().contains("s3://payloads/lost") && site.log().contains("was emptied");
+    until_within(2 * DEADLINE, "the loss is reported", is_reported).await;
 }

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use aws_sdk_dynamodb::types::AttributeValue;
 use hookgate_backends::postgres::{self, Postgres, Sql};
-use hookgate_tests::poll::DEADLINE;
+use hookgate_tests::poll::{DEADLINE, until_within};
 use tokio::process::Command;
 
 use super::*;
@@ -13,6 +13,7 @@ use crate::worker::create_table;
 
 const LOST: &str = "is missing or empty";
 const FOREIGN: &str = "is not the one";
+const OLDER: &str = "restored from an older copy";
 const IN_POSTGRES: &str = "[parking]\ndatabase = 'main'\n[history]\ndatabase = 'main'\n";
 
 /// An installation whose control store is in PostgreSQL.
@@ -80,7 +81,7 @@ impl Installation {
     /// Starts, and waits until the control store has recorded the parking store.
     async fn adopt(&self) -> Gateway {
         let gateway = self.serve().await;
-        self.has_row("hookgate_control.head WHERE parking_ids LIKE '%fifo%'")
+        self.has_row("hookgate_control.head WHERE parking_ids ~ 'generation.:[1-9]'")
             .await;
         gateway
     }
@@ -135,6 +136,8 @@ async fn each_fault_of_a_parking_schema_has_a_remedy() {
     let own = Installation::new(IN_POSTGRES).await;
     own.first_start().await.kill().await.unwrap();
     own.dump("hookgate").await;
+    own.serve().await.kill().await.unwrap();
+    assert!(!own.site.log().contains(OLDER));
     for (fault, cause) in [
         (
             "UPDATE hookgate.backlog_settings SET value = 'other' WHERE name = 'identity:id'",
@@ -147,11 +150,29 @@ async fn each_fault_of_a_parking_schema_has_a_remedy() {
         own.rejects_parking(cause).await;
     }
     own.restore("hookgate").await;
-    own.serve().await.kill().await.unwrap();
+    let gateway = own.serve().await;
+    own.site.logs(OLDER).await;
+    gateway.kill().await.unwrap();
 
     own.database.ask(DROP).await;
     own.run("stores accept-loss parking", 0).await;
     own.delivers(&own.first_start().await).await;
+}
+
+#[tokio::test]
+async fn a_running_worker_reports_a_lost_parking_store_until_it_is_restored() {
+    let own = Installation::new(IN_POSTGRES).await;
+    own.first_start().await.kill().await.unwrap();
+    let gateway = own.serve().await;
+    own.delivers(&gateway).await;
+    let gauge_is = async |value| gateway.metric("worker_parking_lost").await.unwrap() == value;
+    own.dump("hookgate").await;
+    own.database.ask("DROP SCHEMA hookgate CASCADE").await;
+    until_within(2 * DEADLINE, "the loss is noticed", || gauge_is(1)).await;
+    let (_, readiness) = hookgate_tests::admin::get(gateway.admin, "/readyz").await;
+    assert_contains(&readiness, "accept-loss parking");
+    own.restore("hookgate").await;
+    until_within(2 * DEADLINE, "the restore is noticed", || gauge_is(0)).await;
 }
 
 #[tokio::test]
