@@ -8,7 +8,6 @@
 //! [`AwsHttpClient`] replaces it.
 
 pub mod blocking;
-pub mod bucket;
 mod connector;
 pub mod endpoint;
 mod error;
@@ -25,12 +24,10 @@ use aws_config::retry::RetryConfig;
 use aws_config::stalled_stream_protection::StalledStreamProtectionConfig;
 use aws_config::timeout::TimeoutConfig;
 use aws_config::{BehaviorVersion, Region, SdkConfig};
-
-use hookgate_net::proxy::Proxy;
-
 pub use connector::{AwsHttpClient, SkewMonitor};
 pub use endpoint::queue_region;
 pub use error::{CallFailure, failure, is_throttle};
+use hookgate_net::proxy::Proxy;
 pub use signer::CachingSigner;
 
 /// The lower bound of the SDK's operation timeout. Callers apply shorter timeouts to time-critical calls.

@@ -13,7 +13,7 @@ use aws_credential_types::provider::ProvideCredentials as _;
 use aws_sigv4::http_request::SigningSettings;
 use aws_smithy_types::body::SdkBody;
 use hookgate_net::error_chain;
-use http::{Request, Response, StatusCode};
+use http::{Request, Response, StatusCode, Uri};
 use http_body_util::{BodyExt as _, LengthLimitError, Limited};
 use tokio::time::{sleep, timeout};
 use zeroize::Zeroizing;
@@ -24,7 +24,7 @@ use crate::sigv4::{self, SigningScope};
 use crate::{AwsHttpClient, AwsSettings, CallFailure, configuration};
 
 /// The maximum size of a response, in MiB. This is enough for a configuration with about 100,000 sources.
-const MAX_MIB: usize = 16;
+pub(crate) const MAX_MIB: usize = 16;
 
 /// The maximum delay before each retry, in milliseconds.
 const PAUSES: [u64; 3] = [100, 400, 1600];
@@ -68,21 +68,19 @@ impl ReadError {
         Self::Failed(CallFailure::answered(status.as_u16(), code, text))
     }
 
-    pub(crate) fn refused(text: String) -> Self {
+    pub(crate) fn too_large() -> Self {
+        Self::Unfit(format!(
+            "the response is larger than {MAX_MIB} MiB\nhint: check that the name is correct"
+        ))
+    }
+
+    fn refused(text: String) -> Self {
         Self::Failed(CallFailure::Refused(text))
     }
 
     pub(crate) fn away(text: String) -> Self {
         Self::Failed(CallFailure::Ambiguous(text))
     }
-}
-
-/// An AWS service and its signing settings.
-pub(crate) struct AwsService {
-    /// The service.
-    pub kind: Service,
-    /// Returns the settings for signing requests to the service.
-    pub signing: fn() -> SigningSettings,
 }
 
 /// Keeps connections and credentials from one [`ReadSession`] to the next.
@@ -153,7 +151,7 @@ impl AwsReader {
 /// A group of related requests. Once a host has failed to respond, further requests to that host fail immediately, so
 /// an outage costs only one timeout.
 pub struct ReadSession<'a> {
-    reader: &'a AwsReader,
+    pub(crate) reader: &'a AwsReader,
     pub(crate) credentials: Credentials,
     silent: RefCell<HashMap<String, ReadError>>,
 }
@@ -175,40 +173,53 @@ impl ReadSession<'_> {
     }
 
     /// Returns the custom endpoint of a service, if one is configured.
-    pub(crate) fn endpoint(&self, service: &AwsService) -> Option<String> {
-        service.kind.custom_url(&self.reader.config)
+    pub(crate) fn endpoint(&self, service: Service) -> Option<String> {
+        service.custom_url(&self.reader.config)
     }
 
     /// Returns the host name of the service's endpoint at AWS in `region`.
-    pub(crate) fn host(&self, service: &AwsService, region: &str) -> Result<String, ReadError> {
-        let host = service.kind.host(&self.reader.config, region);
+    pub(crate) fn host(&self, service: Service, region: &str) -> Result<String, ReadError> {
+        let host = service.host(&self.reader.config, region);
         host.map_err(|error| ReadError::Unfit(error.to_string()))
     }
 
     /// Signs and sends a request, and retries after temporary failures. `judge` converts each response into a result.
     pub(crate) async fn ask<T>(
         &self,
-        service: &AwsService,
+        service: Service,
         region: &str,
         request: http::Result<Request<String>>,
         judge: impl Fn(SensitiveResponse) -> Result<T, ReadError>,
     ) -> Result<T, ReadError> {
         let request = self.signed(service, region, request);
         let request = request.map_err(|error| ReadError::refused(error_chain(error.as_ref())))?;
-        let host = request.uri().authority();
+        let exchange = async |host: &str| self.exchange(host, &request).await.map(&judge);
+        self.retry(&request.uri().to_string(), exchange).await
+    }
+
+    /// Calls `exchange` with the host name of `url`, again after temporary failures. Its outer error means that no
+    /// usable response arrived.
+    pub(crate) async fn retry<T>(
+        &self,
+        url: &str,
+        exchange: impl AsyncFn(&str) -> Result<Result<T, ReadError>, ReadError>,
+    ) -> Result<T, ReadError> {
+        let url = Uri::try_from(url).map_err(|error| ReadError::refused(error.to_string()))?;
+        let name = url.host().unwrap_or_default();
+        let host = url.authority();
         let host = host.map(ToString::to_string).unwrap_or_default();
         if let Some(error) = self.silent.borrow().get(&host) {
             return Err(error.clone());
         }
         let tries = async {
             for pause in PAUSES {
-                match self.exchange(&request).await.and_then(&judge) {
+                match exchange(name).await.flatten() {
                     Err(error) if error.passes() => {}
                     settled => return Ok(settled),
                 }
                 sleep(Duration::from_millis(fastrand::u64(pause / 2..=pause))).await;
             }
-            self.exchange(&request).await.map(&judge)
+            exchange(name).await
         };
         let patience = self.reader.patience;
         let late = |_| ReadError::away(format!("{host} did not respond within {patience:?}"));
@@ -218,7 +229,7 @@ impl ReadSession<'_> {
 
     fn signed(
         &self,
-        service: &AwsService,
+        service: Service,
         region: &str,
         request: http::Result<Request<String>>,
     ) -> Result<Request<String>, Box<dyn std::error::Error>> {
@@ -229,19 +240,22 @@ impl ReadSession<'_> {
         let scope = SigningScope {
             time: self.reader.now(),
             region,
-            service: service.kind.name(),
+            service: service.name(),
         };
         sigv4::sign(
             &mut request,
             self.credentials.clone(),
             scope,
-            (service.signing)(),
+            SigningSettings::default(),
         )?;
         Ok(request)
     }
 
-    async fn exchange(&self, request: &Request<String>) -> Result<SensitiveResponse, ReadError> {
-        let host = request.uri().host().unwrap_or_default();
+    async fn exchange(
+        &self,
+        host: &str,
+        request: &Request<String>,
+    ) -> Result<SensitiveResponse, ReadError> {
         let sent = self.reader.http.request(request.clone().map(SdkBody::from));
         let unreached =
             |error| ReadError::away(format!("{host} is unreachable: {}", error_chain(&error)));
@@ -251,9 +265,7 @@ impl ReadSession<'_> {
                 head,
                 Vec::from(body.to_bytes()).into(),
             )),
-            Err(error) if error.is::<LengthLimitError>() => Err(ReadError::Unfit(format!(
-                "the response is larger than {MAX_MIB} MiB\nhint: check that the name is correct"
-            ))),
+            Err(error) if error.is::<LengthLimitError>() => Err(ReadError::too_large()),
             Err(_) => Err(ReadError::away(format!(
                 "the response from {host} was cut off"
             ))),

@@ -1,166 +1,161 @@
-//! Reads an S3 object, and downloads it again only if its ETag has changed.
+//! The S3 client of the payload store, of warehouse stages and of a configuration in S3.
+//!
+//! `object_store` builds the requests and parses the responses. Each operation is one attempt, because the callers
+//! differ in their timeouts and retries.
 
-use http::header::{ETAG, IF_NONE_MATCH};
-use http::{HeaderValue, Request, StatusCode};
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+mod error;
+mod object;
+#[cfg(test)]
+mod tests;
+mod transport;
+
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use aws_credential_types::Credentials;
+use aws_smithy_types::body::SdkBody;
+use bytes::Bytes;
+pub use error::S3Error;
+use error::element;
+use http::{HeaderMap, Request};
+use hyper_util::client::legacy::ResponseFuture;
+pub use object::S3Object;
+use object_store::list::{PaginatedListOptions, PaginatedListResult, PaginatedListStore as _};
+use object_store::path::Path;
+use object_store::{GetOptions, ObjectStore as _, ObjectStoreExt as _};
+use transport::Transport;
 
 use crate::endpoint::{Service, bucket_url};
-use crate::reader::{AwsService, ReadError, ReadSession, SensitiveResponse};
+use crate::reader::{ReadError, ReadSession};
 
-pub(crate) const S3: AwsService = AwsService {
-    kind: Service::S3,
-    signing: super::sigv4::s3_settings,
-};
-
-/// The characters of an object key that are percent-encoded in the request path.
-const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
-    .remove(b'/')
-    .remove(b'-')
-    .remove(b'_')
-    .remove(b'.')
-    .remove(b'~');
-
-/// The location of an S3 object, with the ETag and region from earlier responses.
-#[derive(Debug)]
-pub struct S3Object {
-    bucket: String,
-    key: String,
-    etag: Option<HeaderValue>,
-    /// The bucket's region, if S3 has reported that it differs from the configured region.
-    region: Option<String>,
+/// Access to a bucket for one operation, including its retries.
+#[derive(Clone)]
+pub struct Bucket {
+    /// The bucket's name.
+    pub name: String,
+    /// The URL that keys are relative to, without a trailing slash.
+    pub url: String,
+    /// The bucket's region.
+    pub region: String,
+    /// The credentials that sign the requests.
+    pub credentials: Credentials,
+    /// The time of signing.
+    pub time: SystemTime,
+    /// Sends a signed request.
+    pub send: Arc<dyn Fn(Request<Bytes>) -> ResponseFuture + Send + Sync>,
 }
 
-enum GetResult {
-    Same,
-    Changed(SensitiveResponse),
-    InRegion(String),
-}
-
-impl S3Object {
-    /// Parses `BUCKET/KEY`.
-    pub fn parse(path: &str) -> Result<Self, ReadError> {
-        let (bucket, key) = path.split_once('/').unwrap_or_default();
-        let fits = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b"-._".contains(&b);
-        if bucket.is_empty() || key.is_empty() || !bucket.bytes().all(fits) {
-            let what = "the S3 location is invalid\nhint: use s3://BUCKET/KEY, with a lower-case bucket name";
-            return Err(ReadError::Unfit(what.into()));
-        }
+impl Bucket {
+    /// Uses the endpoint, credentials and connections of a session. `region` defaults to the configured region.
+    pub fn new(
+        session: &ReadSession<'_>,
+        name: &str,
+        region: Option<&str>,
+    ) -> Result<Self, ReadError> {
+        let region = session.region(region)?;
+        let client = session.reader.http.clone();
         Ok(Self {
-            bucket: bucket.to_owned(),
-            key: key.to_owned(),
-            etag: None,
-            region: None,
+            name: name.to_owned(),
+            url: match session.endpoint(Service::S3) {
+                Some(endpoint) => format!("{endpoint}/{name}"),
+                None => bucket_url(&session.host(Service::S3, region)?, name),
+            },
+            region: region.to_owned(),
+            credentials: session.credentials.clone(),
+            time: session.reader.now(),
+            send: Arc::new(move |request| client.request(request.map(SdkBody::from))),
         })
     }
 
-    /// Returns the object's content, or `None` if it has not changed since the last successful read.
-    pub async fn read(&mut self, round: &ReadSession<'_>) -> Result<Option<Vec<u8>>, ReadError> {
-        for _ in 0..2 {
-            match self.get(round).await? {
-                GetResult::Same => return Ok(None),
-                GetResult::Changed(mut answer) => {
-                    self.etag = answer.headers_mut().remove(ETAG);
-                    return Ok(Some(std::mem::take(answer.body_mut())));
-                }
-                GetResult::InRegion(region) => self.region = Some(region),
-            }
-        }
-        let what =
-            "S3 keeps redirecting to another region\nhint: set AWS_REGION to the bucket's region";
-        Err(ReadError::Unfit(what.into()))
+    /// Creates or replaces an object. `headers` are added to the request.
+    pub async fn put(self, key: &str, body: Bytes, headers: HeaderMap) -> Result<(), S3Error> {
+        let mut transport = Transport::new(self);
+        transport.headers = headers;
+        transport.store()?.put(&path(key)?, body.into()).await?;
+        Ok(())
     }
 
-    async fn get(&self, round: &ReadSession<'_>) -> Result<GetResult, ReadError> {
-        let region = round.region(self.region.as_deref())?;
-        let bucket = url_of_bucket(round, &self.bucket, region)?;
-        let mut request = Request::get(self.url(&bucket));
-        if let Some(etag) = &self.etag {
-            request = request.header(IF_NONE_MATCH, etag);
-        }
-        let (request, judge) = (request.body(String::new()), |answer| found(answer, region));
-        round.ask(&S3, region, request, judge).await
-    }
-
-    fn url(&self, bucket: &str) -> String {
-        format!("{bucket}/{}", utf8_percent_encode(&self.key, ESCAPED))
-    }
-}
-
-pub(crate) fn url_of_bucket(
-    round: &ReadSession<'_>,
-    bucket: &str,
-    region: &str,
-) -> Result<String, ReadError> {
-    Ok(match round.endpoint(&S3) {
-        Some(endpoint) => format!("{endpoint}/{bucket}"),
-        None => bucket_url(&round.host(&S3, region)?, bucket),
-    })
-}
-
-fn found(answer: SensitiveResponse, asked_in: &str) -> Result<GetResult, ReadError> {
-    match answer.status() {
-        StatusCode::OK => return Ok(GetResult::Changed(answer)),
-        StatusCode::NOT_MODIFIED => return Ok(GetResult::Same),
-        _ => {}
-    }
-    let xml = String::from_utf8_lossy(answer.body());
-    let element = |name| xml.split_once(name)?.1.split('<').next();
-    let region = answer.headers().get("x-amz-bucket-region");
-    let region = region.and_then(|value| value.to_str().ok());
-    match (region.or(element("<Region>")), element("<Code>")) {
-        (Some(region), _) if region != asked_in => Ok(GetResult::InRegion(region.to_owned())),
-        (_, Some(code @ ("NoSuchKey" | "NoSuchBucket"))) => Err(ReadError::Unfit(format!(
-            "there is no such object ({code})\nhint: check the bucket and the key, which are case-sensitive"
-        ))),
-        (_, code) => {
-            let error = ReadError::of(answer.status(), code, element("<Message>"));
-            Err(match (error, code) {
-                (ReadError::Failed(denial), Some("AccessDenied")) => ReadError::Unfit(format!(
-                    "{denial}\nhint: check that the object exists and that this process's IAM role is allowed \
-                     s3:GetObject; without s3:ListBucket, S3 also reports a missing object as AccessDenied"
-                )),
-                (error, _) => error,
-            })
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_bucket_is_a_label_of_the_host_where_it_can_be() {
-        let url = |path| {
-            let object = S3Object::parse(path).unwrap();
-            object.url(&bucket_url("s3.host", &object.bucket))
+    /// Returns an object and its ETag. The content is cut off once it exceeds `limit` bytes.
+    pub async fn get(
+        self,
+        key: &str,
+        limit: usize,
+        if_none_match: Option<String>,
+    ) -> Result<(Bytes, Option<String>), S3Error> {
+        let mut transport = Transport::new(self);
+        transport.limit = limit;
+        let options = GetOptions {
+            if_none_match,
+            ..GetOptions::default()
         };
-        assert_eq!(
-            url("b/a b/ä+?.toml"),
-            "https://b.s3.host/a%20b/%C3%A4%2B%3F.toml"
-        );
-        assert_eq!(url("b.c/k"), "https://s3.host/b.c/k");
+        let mut object = transport.store()?.get_opts(&path(key)?, options).await?;
+        let etag = object.meta.e_tag.take();
+        Ok((object.bytes().await?, etag))
     }
 
-    #[test]
-    fn what_names_no_object_is_refused_with_the_form() {
-        for path in ["", "b", "b/", "/k", "Bucket/k", "host#/k"] {
-            let said = S3Object::parse(path).unwrap_err().to_string();
-            assert!(said.contains("s3://BUCKET/KEY"), "{path}");
-        }
+    /// Copies an object within the bucket.
+    pub async fn copy(self, from: &str, to: &str) -> Result<(), S3Error> {
+        let mut transport = Transport::new(self);
+        // S3 sends status 200 before it copies, and `object_store` would take an empty body for a success.
+        transport.prepare_body = |xml| document(&xml, "CopyObjectResult").map(Bytes::from);
+        Ok(transport.store()?.copy(&path(from)?, &path(to)?).await?)
     }
 
-    #[test]
-    fn a_denial_says_that_the_object_may_be_missing() {
-        let error = |code: &str| {
-            let xml = format!("<Error><Code>{code}</Code><Message>No</Message></Error>");
-            let mut answer = SensitiveResponse::new(xml.into_bytes().into());
-            *answer.status_mut() = StatusCode::FORBIDDEN;
-            found(answer, "us-east-1").err().unwrap().to_string()
+    /// Deletes an object.
+    pub async fn delete(self, key: &str) -> Result<(), S3Error> {
+        Ok(Transport::new(self).store()?.delete(&path(key)?).await?)
+    }
+
+    /// Returns one page of the objects whose keys start with `prefix`.
+    pub async fn list(
+        self,
+        prefix: &str,
+        page_token: Option<String>,
+    ) -> Result<PaginatedListResult, S3Error> {
+        let mut transport = Transport::new(self);
+        transport.prepare_body =
+            |xml| Ok(without_invalid_keys(&document(&xml, "ListBucketResult")?).into());
+        let options = PaginatedListOptions {
+            page_token,
+            ..PaginatedListOptions::default()
         };
-        let denied = error("AccessDenied");
-        assert!(denied.starts_with("AccessDenied: No\nhint: "), "{denied}");
-        assert!(denied.contains("missing object"), "{denied}");
-        assert!(error("SignatureDoesNotMatch").contains("clock"));
+        Ok(transport
+            .store()?
+            .list_paginated(Some(prefix), options)
+            .await?)
     }
+
+    /// Returns the XML of the lifecycle configuration. `object_store` does not have this operation.
+    pub async fn lifecycle(self) -> Result<Bytes, S3Error> {
+        let request = Request::get(format!("{}/?lifecycle", self.url)).body(Bytes::new());
+        let request = request.map_err(S3Error::invalid)?;
+        Ok(Transport::new(self).send(request).await?.into_body())
+    }
+}
+
+/// Converts a key without changing it. `Path::from` would escape characters, and `Path::parse` strips slashes.
+fn path(key: &str) -> Result<Path, S3Error> {
+    let path = Path::parse(key).ok().filter(|path| path.as_ref() == key);
+    path.ok_or_else(|| S3Error::Invalid(format!("the key {key:?} is not supported")))
+}
+
+/// Returns a response as text, if it has the element `root`.
+fn document(xml: &[u8], root: &str) -> Result<String, S3Error> {
+    let xml = String::from_utf8_lossy(xml);
+    if !xml.contains(&format!("<{root}")) {
+        return Err(S3Error::Invalid(format!("the response is not a {root}")));
+    }
+    Ok(xml.into_owned())
+}
+
+/// Removes keys that Hookgate never writes from a listing. One key such as `a//b` would fail the whole page in
+/// `object_store`, and a folder's marker would lose its slash.
+fn without_invalid_keys(xml: &str) -> String {
+    let is_valid = |key: &str| !key.contains('&') && path(key).is_ok();
+    xml.split_inclusive("</Contents>")
+        .map(|part| match part.split_once("<Contents>") {
+            Some((before, entry)) if !element(entry, "<Key>").is_some_and(is_valid) => before,
+            _ => part,
+        })
+        .collect()
 }

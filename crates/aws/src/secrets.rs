@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use aws_sigv4::http_request::SigningSettings;
 use futures_util::{StreamExt as _, stream};
 use hookgate_config::secret::SecretService;
 use http::Request;
@@ -13,7 +12,7 @@ use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
 use crate::endpoint::Service;
-use crate::reader::{AwsService, ReadError, ReadSession, SensitiveResponse};
+use crate::reader::{ReadError, ReadSession, SensitiveResponse};
 
 /// The maximum number of concurrent requests.
 const AT_ONCE: usize = 8;
@@ -21,16 +20,6 @@ const AT_ONCE: usize = 8;
 /// The maximum number of names in one `GetParameters` request. Batching matters because an account is limited to 40
 /// requests per second by default.
 const BATCH: usize = 10;
-
-const SECRETS_MANAGER: AwsService = AwsService {
-    kind: Service::SecretsManager,
-    signing: SigningSettings::default,
-};
-
-const SSM: AwsService = AwsService {
-    kind: Service::Ssm,
-    signing: SigningSettings::default,
-};
 
 /// Identifies a secret by its service and its name or ARN.
 pub type SecretId<'a> = (SecretService, &'a str);
@@ -68,7 +57,8 @@ struct GetSecretValueOutput {
 
 async fn secret(round: &ReadSession<'_>, name: &str) -> SecretText {
     let (target, body) = ("secretsmanager.GetSecretValue", json!({ "SecretId": name }));
-    let secret: GetSecretValueOutput = call(round, &SECRETS_MANAGER, name, target, &body).await?;
+    let secret: GetSecretValueOutput =
+        call(round, Service::SecretsManager, name, target, &body).await?;
     secret.secret_string.map(Zeroizing::new).ok_or_else(|| {
         let what = "the secret is binary\nhint: store it as text with `--secret-string`; in the gateway, \
                     `key_forms` can decode hex or base64";
@@ -98,14 +88,22 @@ struct Parameter {
 async fn parameter(round: &ReadSession<'_>, name: &str) -> SecretText {
     let body = json!({ "Name": name, "WithDecryption": true });
     let found: GetParameterOutput =
-        call(round, &SSM, name, "AmazonSSM.GetParameter", &body).await?;
+        call(round, Service::Ssm, name, "AmazonSSM.GetParameter", &body).await?;
     Ok(found.parameter.value.into())
 }
 
 async fn parameters(round: &ReadSession<'_>, batch: &[SecretId<'_>]) -> Vec<SecretText> {
     let names: Vec<_> = batch.iter().map(|(_, name)| *name).collect();
     let body = json!({ "Names": names, "WithDecryption": true });
-    let found = match call(round, &SSM, names[0], "AmazonSSM.GetParameters", &body).await {
+    let found = match call(
+        round,
+        Service::Ssm,
+        names[0],
+        "AmazonSSM.GetParameters",
+        &body,
+    )
+    .await
+    {
         Ok(GetParametersOutput { parameters }) => parameters,
         Err(error) if error.passes() => return vec![Err(error); names.len()],
         // One forbidden or malformed name fails the whole batch, so fall back to requesting each name separately.
@@ -126,7 +124,7 @@ async fn parameters(round: &ReadSession<'_>, batch: &[SecretId<'_>]) -> Vec<Secr
 /// Calls the operation `target`. If `name` is an ARN, the request goes to the region in the ARN.
 async fn call<T: DeserializeOwned>(
     round: &ReadSession<'_>,
-    service: &AwsService,
+    service: Service,
     name: &str,
     target: &str,
     body: &Value,

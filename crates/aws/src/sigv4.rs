@@ -25,7 +25,7 @@ pub struct SigningScope<'a> {
 }
 
 /// Returns the settings that S3 requires: a payload hash header, and a path that is encoded once and not normalized.
-pub fn s3_settings() -> SigningSettings {
+pub(crate) fn s3_settings() -> SigningSettings {
     let mut settings = SigningSettings::default();
     settings.payload_checksum_kind = PayloadChecksumKind::XAmzSha256;
     settings.percent_encoding_mode = PercentEncodingMode::Single;

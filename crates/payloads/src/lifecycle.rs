@@ -3,15 +3,48 @@
 use std::io;
 use std::time::Duration;
 
-use aws_smithy_xml::decode::ScopedDecoder;
+use aws_smithy_xml::decode::{Document, ScopedDecoder, try_data};
 use tokio::time::timeout;
 
 use crate::location::PayloadLocation;
 use crate::objects::{KEPT, LARGE, SPILL};
-use crate::s3::{S3Objects, children, read_xml, text};
+use crate::s3::S3Objects;
 use crate::store::timeout_for;
 
 const DAY: u64 = 24 * 60 * 60;
+
+/// Calls `visit` with the name and the decoder of each child of an element.
+fn children(
+    element: &mut ScopedDecoder<'_, '_>,
+    mut visit: impl FnMut(&str, &mut ScopedDecoder<'_, '_>),
+) {
+    while let Some(mut child) = element.next_tag() {
+        let name = child.start_el().local().to_owned();
+        visit(&name, &mut child);
+    }
+}
+
+/// Like [`children`], for a document. Fails unless its root element has the name `root`.
+fn read_xml(
+    xml: &[u8],
+    root: &str,
+    visit: impl FnMut(&str, &mut ScopedDecoder<'_, '_>),
+) -> io::Result<()> {
+    let mut document = Document::try_from(xml).map_err(io::Error::other)?;
+    let element = document
+        .root_element()
+        .ok()
+        .filter(|element| element.start_el().local() == root);
+    children(
+        &mut element.ok_or_else(|| io::Error::other(format!("the response is not a {root}")))?,
+        visit,
+    );
+    Ok(())
+}
+
+fn text(element: &mut ScopedDecoder<'_, '_>) -> String {
+    try_data(element).unwrap_or_default().into_owned()
+}
 
 #[derive(Default)]
 struct Rule {

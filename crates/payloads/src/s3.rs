@@ -1,125 +1,118 @@
 //! Stores objects below a prefix in S3.
 
 use std::io;
+use std::time::Duration;
 
 use async_trait::async_trait;
-use aws_smithy_xml::decode::{Document, ScopedDecoder, try_data};
 use bytes::Bytes;
 use hookgate_aws::AwsSettings;
-use hookgate_aws::bucket::BucketClient;
-use http::Request;
-use http::header::CONTENT_LENGTH;
-use http::request::Builder;
+use hookgate_aws::reader::{AwsReader, ReadError};
+use hookgate_aws::s3::{Bucket, S3Error};
+use http::{HeaderMap, StatusCode};
+use tokio::sync::Mutex;
+use tokio::time::sleep;
 
 use crate::objects::{ListedObject, Objects};
 
-/// The maximum size of an XML response. A page of a listing has up to 1,000 keys of up to 1,024 bytes.
-const MAX_XML: usize = 4 << 20;
+/// The timeout for connecting, and for obtaining credentials.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The maximum delay before each retry, in milliseconds.
+const RETRY_DELAYS: [u64; 2] = [50, 400];
 
 pub(crate) struct S3Objects {
-    client: BucketClient,
     bucket: String,
     prefix: String,
-}
-
-/// Calls `visit` with the name and the decoder of each child of an element.
-pub(crate) fn children(
-    element: &mut ScopedDecoder<'_, '_>,
-    mut visit: impl FnMut(&str, &mut ScopedDecoder<'_, '_>),
-) {
-    while let Some(mut child) = element.next_tag() {
-        let name = child.start_el().local().to_owned();
-        visit(&name, &mut child);
-    }
-}
-
-/// Like [`children`], for a document. Fails unless its root element has the name `root`.
-pub(crate) fn read_xml(
-    xml: &[u8],
-    root: &str,
-    visit: impl FnMut(&str, &mut ScopedDecoder<'_, '_>),
-) -> io::Result<()> {
-    let mut document = Document::try_from(xml).map_err(io::Error::other)?;
-    let element = document
-        .root_element()
-        .ok()
-        .filter(|element| element.start_el().local() == root);
-    children(
-        &mut element.ok_or_else(|| io::Error::other(format!("the response is not a {root}")))?,
-        visit,
-    );
-    Ok(())
-}
-
-pub(crate) fn text(element: &mut ScopedDecoder<'_, '_>) -> String {
-    try_data(element).unwrap_or_default().into_owned()
+    aws: AwsSettings,
+    /// Created at the first request.
+    reader: Mutex<Option<AwsReader>>,
 }
 
 impl S3Objects {
     pub fn new(bucket: &str, prefix: &str, aws: &AwsSettings) -> Self {
         Self {
-            client: BucketClient::new(bucket, aws.clone()),
             bucket: bucket.to_owned(),
             prefix: prefix.to_owned(),
+            aws: aws.clone(),
+            reader: Mutex::default(),
         }
     }
 
-    fn path(&self, key: &str) -> String {
-        format!("/{}{key}", self.prefix)
+    fn full_key(&self, key: &str) -> String {
+        format!("{}{key}", self.prefix)
     }
 
-    async fn send(&self, request: Builder, body: Bytes, limit: usize) -> io::Result<Option<Bytes>> {
-        let request = request.body(body).map_err(io::Error::other)?;
-        self.client
-            .send(request, limit)
-            .await
-            .map_err(io::Error::other)
+    async fn bucket(&self) -> Result<Bucket, ReadError> {
+        let mut reader = self.reader.lock().await;
+        let reader = match &mut *reader {
+            Some(reader) => reader,
+            none => none.insert(Box::pin(AwsReader::new(&self.aws, CONNECT_TIMEOUT)).await),
+        };
+        Bucket::new(&reader.round().await?, &self.bucket, None)
+    }
+
+    /// Runs an idempotent operation, again after temporary failures. Returns `None` if its object does not exist.
+    async fn run<T, F>(&self, operation: impl Fn(Bucket) -> F) -> io::Result<Option<T>>
+    where
+        F: Future<Output = Result<T, S3Error>>,
+    {
+        let bucket = self.bucket().await.map_err(io::Error::other)?;
+        for delay in RETRY_DELAYS {
+            match classify(operation(bucket.clone()).await) {
+                Err(error) if error.passes() => {}
+                result => return result.map_err(io::Error::other),
+            }
+            sleep(Duration::from_millis(fastrand::u64(delay / 2..=delay))).await;
+        }
+        classify(operation(bucket).await).map_err(io::Error::other)
     }
 
     /// Returns the XML of the bucket's lifecycle configuration, if it has one.
     pub async fn lifecycle(&self) -> io::Result<Option<Bytes>> {
-        self.send(Request::get("/?lifecycle"), Bytes::new(), MAX_XML)
-            .await
+        self.run(Bucket::lifecycle).await
     }
+}
+
+fn classify<T>(result: Result<T, S3Error>) -> Result<Option<T>, ReadError> {
+    result.map(Some).or_else(|error| match error.code() {
+        Some((StatusCode::NOT_FOUND, "NoSuchKey" | "NoSuchLifecycleConfiguration")) => Ok(None),
+        Some((_, "NoSuchBucket")) => Err(ReadError::Unfit(
+            "the bucket does not exist\nhint: create it, or correct its name".into(),
+        )),
+        Some((_, "PermanentRedirect")) => Err(ReadError::Unfit(
+            "the bucket is in another region\nhint: set `region` to that of the bucket".into(),
+        )),
+        _ => Err(error.classify("S3")),
+    })
 }
 
 #[async_trait]
 impl Objects for S3Objects {
     async fn put(&self, key: &str, bytes: Bytes) -> io::Result<()> {
-        let request = Request::put(self.path(key)).header(CONTENT_LENGTH, bytes.len());
-        self.send(request, bytes, 0)
-            .await?
-            .map(drop)
-            .ok_or(io::ErrorKind::NotFound.into())
+        let key = self.full_key(key);
+        let put = self.run(|bucket| bucket.put(&key, bytes.clone(), HeaderMap::new()));
+        put.await?.ok_or(io::ErrorKind::NotFound.into())
     }
 
     async fn get(&self, key: &str, limit: usize) -> io::Result<Option<Bytes>> {
-        self.send(Request::get(self.path(key)), Bytes::new(), limit)
-            .await
+        let key = self.full_key(key);
+        let object = self.run(|bucket| bucket.get(&key, limit, None)).await?;
+        Ok(object.map(|(content, _)| content))
     }
 
     async fn copy(&self, from: &str, to: &str) -> io::Result<bool> {
-        let request = Request::put(self.path(to))
-            .header(CONTENT_LENGTH, 0)
-            .header(
-                "x-amz-copy-source",
-                format!("{}{}", self.bucket, self.path(from)),
-            );
-        match self.send(request, Bytes::new(), MAX_XML).await {
-            // S3 reports a failure during the copy in the body of a response with status 200.
-            Ok(Some(xml)) => {
-                read_xml(xml.trim_ascii(), "CopyObjectResult", |_, _| {}).map(|()| true)
-            }
-            Ok(None) => Ok(false),
+        let source = self.full_key(from);
+        let target = self.full_key(to);
+        match self.run(|bucket| bucket.copy(&source, &target)).await {
+            Ok(copied) => Ok(copied.is_some()),
             // Some compatible servers report a missing source as an invalid argument.
             Err(error) => self.get(from, 0).await?.map_or(Ok(false), |_| Err(error)),
         }
     }
 
     async fn delete(&self, key: &str) -> io::Result<()> {
-        self.send(Request::delete(self.path(key)), Bytes::new(), 0)
-            .await
-            .map(drop)
+        let key = self.full_key(key);
+        self.run(|bucket| bucket.delete(&key)).await.map(drop)
     }
 
     async fn list(
@@ -127,36 +120,17 @@ impl Objects for S3Objects {
         prefix: &str,
         token: Option<String>,
     ) -> io::Result<(Vec<ListedObject>, Option<String>)> {
-        let query = form_urlencoded::Serializer::new(String::new())
-            .extend_pairs(token.map(|token| ("continuation-token", token)))
-            .extend_pairs([("list-type", "2"), ("prefix", &self.path(prefix)[1..])])
-            .finish();
-        let xml = self
-            .send(Request::get(format!("/?{query}")), Bytes::new(), MAX_XML)
-            .await?;
-        let (mut objects, mut next) = (Vec::new(), None);
-        read_xml(
-            &xml.unwrap_or_default(),
-            "ListBucketResult",
-            |name, element| match name {
-                "NextContinuationToken" => {
-                    next = Some(text(element)).filter(|token| !token.is_empty());
-                }
-                "Contents" => {
-                    let (mut key, mut size) = (String::new(), 0);
-                    children(element, |name, element| match name {
-                        "Key" => key = text(element),
-                        "Size" => size = text(element).parse().unwrap_or(0),
-                        _ => {}
-                    });
-                    objects.extend(key.strip_prefix(&self.prefix).map(|key| ListedObject {
-                        key: key.to_owned(),
-                        size,
-                    }));
-                }
-                _ => {}
-            },
-        )?;
-        Ok((objects, next))
+        let prefix = self.full_key(prefix);
+        let page = self.run(|bucket| bucket.list(&prefix, token.clone())).await;
+        let page = page?.ok_or(io::ErrorKind::NotFound)?;
+        let objects = page.result.objects.iter().filter_map(|object| {
+            let key = object.location.as_ref().strip_prefix(&self.prefix)?;
+            Some(ListedObject {
+                key: key.to_owned(),
+                size: object.size,
+            })
+        });
+        let next = page.page_token.filter(|token| !token.is_empty());
+        Ok((objects.collect(), next))
     }
 }

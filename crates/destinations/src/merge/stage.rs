@@ -3,21 +3,21 @@
 //! an event.
 
 use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 
 use aws_config::SdkConfig;
 use aws_config::retry::RetryConfig;
 use aws_sdk_sqs::config::{Credentials, ProvideCredentials as _};
-use bytes::Bytes;
 use data_encoding::{BASE64, HEXLOWER};
 use hookgate_aws::endpoint::{NoEndpoint, Service, bucket_url};
-use hookgate_aws::sigv4::{self, SigningScope};
+use hookgate_aws::s3::{Bucket, S3Error};
 use hookgate_delivery::outcome::{Failure, chain};
 use hookgate_net::proxy::Proxy;
 use hookgate_worker_aws::client::{AccessKey, ClientSettings};
 use http::header::CONTENT_TYPE;
-use http::{HeaderValue, Request};
-use http_body_util::{BodyExt as _, Full, Limited};
+use http::{HeaderMap, HeaderValue};
+use http_body_util::Full;
 use md5::{Digest as _, Md5};
 use ring::digest::{SHA256, digest};
 use tokio::sync::{Mutex, OnceCell};
@@ -98,7 +98,7 @@ pub struct Stage {
     settings: StageSettings,
     environment: OnceCell<SdkConfig>,
     credentials: Mutex<Option<Credentials>>,
-    pub(crate) client: LazyClient,
+    pub(crate) client: Arc<LazyClient>,
 }
 
 impl Stage {
@@ -119,7 +119,7 @@ impl Stage {
             environment: OnceCell::new(),
             credentials: Mutex::default(),
             // Allow private addresses, because the store may be reached through a private network endpoint.
-            client: transport.client(CONNECT, true),
+            client: transport.client(CONNECT, true).into(),
         }
     }
 
@@ -146,8 +146,8 @@ impl Stage {
         })
     }
 
-    /// Returns the directory's URL, the region and the credentials. Renews the credentials if they expire soon.
-    async fn access(&self) -> Result<(String, &str, Credentials), Failure> {
+    /// Returns access to the stage's directory. Renews the credentials if they expire soon.
+    async fn access(&self) -> Result<Bucket, Failure> {
         let calls = ClientSettings {
             region: self.settings.region.as_deref(),
             endpoint: None,
@@ -184,7 +184,16 @@ impl Stage {
                 .map_err(|error| missing(chain(&error)))?,
             (None, None) => return Err(missing("none were found".into())),
         };
-        Ok((directory, region, known.insert(credentials).clone()))
+        let name = self.settings.location.path.split('/').next();
+        let client = Arc::clone(&self.client);
+        Ok(Bucket {
+            name: name.unwrap_or_default().to_owned(),
+            url: directory.trim_end_matches('/').to_owned(),
+            region: region.to_owned(),
+            credentials: known.insert(credentials).clone(),
+            time: now(),
+            send: Arc::new(move |request| client.request(request.map(Full::new))),
+        })
     }
 
     /// Checks that a region, an endpoint and credentials are available. Does not contact the bucket, because the worker may have
@@ -193,81 +202,45 @@ impl Stage {
         self.access().await.map(drop)
     }
 
+    /// Uploads a file. Its name contains the time and a hash of the content, so that no other file is overwritten.
     pub(super) async fn write(&self, lines: &[String]) -> Result<(), Failure> {
-        let (directory, region, credentials) = self.access().await?;
-        let location = &self.settings.location;
-        let refused =
-            |cause: String| Failure::unavailable(format!("cannot write to {location}: {cause}"));
-        let request = Self::request(&directory, lines.concat().into(), region, credentials)
-            .map_err(|error| refused(chain(&*error)))?;
-        let answer = self
-            .client
-            .request(request)
-            .await
-            .map_err(|error| refused(chain(&error)))?;
-        let status = answer.status();
-        let said = Limited::new(answer.into_body(), 64 << 10).collect().await;
-        if status.is_success() {
-            return Ok(());
-        }
-        // Report only the error code. The rest of the response may echo the request, including its session token.
-        let said = said
-            .map(http_body_util::Collected::to_bytes)
-            .unwrap_or_default();
-        let said = String::from_utf8_lossy(&said);
-        let code = said.split_once("<Code>").map_or("", |(_, rest)| rest);
-        let code: String = code
-            .chars()
-            .take_while(char::is_ascii_alphanumeric)
-            .take(64)
-            .collect();
-        let hint = "check the bucket's name, `merge.region` and the credentials, and that the credentials allow \
-            writing objects there";
-        Err(refused(format!("{status} {code}\nhint: {hint}")))
-    }
-
-    /// Builds the signed PUT request. The file name contains the time and a hash of the content, so that no other file
-    /// is overwritten.
-    fn request(
-        directory: &str,
-        body: Bytes,
-        region: &str,
-        credentials: Credentials,
-    ) -> Result<Request<Full<Bytes>>, Box<dyn std::error::Error>> {
-        let (now, hash) = (now(), HEXLOWER.encode(digest(&SHA256, &body).as_ref()));
-        let time = humantime::format_rfc3339_seconds(now)
+        let bucket = self.access().await?;
+        let body = lines.concat().into_bytes();
+        let hash = HEXLOWER.encode(digest(&SHA256, &body).as_ref());
+        let time = humantime::format_rfc3339_seconds(bucket.time)
             .to_string()
             .replace('T', "/")
             .replace([':', 'Z'], "");
-        let url = format!("{directory}{time}-{}.ndjson", &hash[..32]);
+        let key = format!("{time}-{}.ndjson", &hash[..32]);
         // A bucket with Object Lock requires a checksum. Some compatible stores reject the newer `x-amz-checksum-*`
         // headers, so this request uses `Content-MD5`.
-        let checksum = BASE64.encode(&Md5::digest(&body));
-
-        let mut request = Request::put(url)
-            .header("content-md5", checksum)
-            .body(body)?;
-        let scope = SigningScope {
-            time: now,
-            region,
-            service: "s3",
-        };
-        sigv4::sign(&mut request, credentials, scope, sigv4::s3_settings())?;
+        let checksum = HeaderValue::try_from(BASE64.encode(&Md5::digest(&body)));
         let ndjson = HeaderValue::from_static("application/x-ndjson");
-        request.headers_mut().insert(CONTENT_TYPE, ndjson);
-        Ok(request.map(Full::new))
+        let mut headers = HeaderMap::from_iter([(CONTENT_TYPE, ndjson)]);
+        headers.insert("content-md5", checksum.expect("base64 is ASCII"));
+        let result = bucket.put(&key, body.into(), headers).await;
+        result.map_err(|error| {
+            let mut message = format!("cannot write to {}: {error}", self.settings.location);
+            if matches!(error, S3Error::Rejected { .. }) {
+                message += "\nhint: check the bucket's name, `merge.region` and the credentials, and that the \
+                    credentials allow writing objects there";
+            }
+            Failure::unavailable(message)
+        })
     }
 }
 
 #[cfg(test)]
 mod tests {
     use std::convert::Infallible;
-    use std::sync::Arc;
     use std::sync::atomic::{AtomicUsize, Ordering};
 
+    use bytes::Bytes;
     use hookgate_delivery::destination::Deliver as _;
     use hookgate_delivery::event::Event;
     use hookgate_delivery::testing::sample;
+    use http::Request;
+    use http_body_util::BodyExt as _;
     use hyper::body::Incoming;
     use hyper::server::conn::http1;
     use hyper::service::service_fn;
@@ -287,7 +260,8 @@ mod tests {
         })
     }
 
-    /// Returns a destination whose object store accepts every upload, and the number of connections to that store.
+    /// Returns a destination whose object store requires a signed checksum, as Object Lock does, and the number of
+    /// connections to that store.
     async fn destination() -> (Merge, Arc<AtomicUsize>) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let endpoint = format!("http://{}", listener.local_addr().unwrap());
@@ -297,7 +271,14 @@ mod tests {
             while let Ok((stream, _)) = listener.accept().await {
                 counter.fetch_add(1, Ordering::SeqCst);
                 let service = service_fn(|request: Request<Incoming>| async move {
-                    request.into_body().collect().await.unwrap();
+                    let (head, body) = request.into_parts();
+                    let body = body.collect().await.unwrap().to_bytes();
+                    assert_eq!(
+                        head.headers["content-md5"],
+                        BASE64.encode(&Md5::digest(&body))
+                    );
+                    let authorization = head.headers["authorization"].to_str().unwrap();
+                    assert!(authorization.contains(";content-md5;"));
                     Ok::<_, Infallible>(http::Response::new(Full::<Bytes>::default()))
                 });
                 tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(stream), service));
@@ -379,16 +360,5 @@ mod tests {
             let url = stage(location, endpoint).directory_url(&environment, "eu-west-1");
             assert_eq!(url.unwrap(), expected);
         }
-    }
-
-    #[test]
-    fn an_upload_has_the_signed_checksum_that_object_lock_requires() {
-        let credentials = Credentials::new("id", "secret", None, None, "test");
-        let body = Bytes::from_static(b"abc");
-        let request = Stage::request("http://a:1/lake/", body, "eu-west-1", credentials).unwrap();
-        let headers = request.headers();
-        assert_eq!(headers["content-md5"], "kAFQmDzST7DWlj99KOF/cg==");
-        let authorization = headers["authorization"].to_str().unwrap();
-        assert!(authorization.contains("SignedHeaders=content-md5;"));
     }
 }

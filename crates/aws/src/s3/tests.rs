@@ -1,0 +1,66 @@
+//! Tests the cases in which the client differs from the defaults of `object_store`.
+
+use std::time::Duration;
+
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpListener;
+use tokio::task::JoinHandle;
+
+use super::*;
+use crate::AwsHttpClient;
+
+/// Returns a bucket whose server responds once, and the head of the request.
+async fn responding(status: u16, body: String) -> (Bucket, JoinHandle<String>) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let http = AwsHttpClient::new(Duration::from_secs(5), None, None).connector(None, None);
+    let bucket = Bucket {
+        name: "b".into(),
+        url: format!("http://{}/b", listener.local_addr().unwrap()),
+        region: "eu-west-1".into(),
+        credentials: Credentials::new("id", "secret", None, None, "test"),
+        time: SystemTime::UNIX_EPOCH,
+        send: Arc::new(move |request| http.client.request(request.map(SdkBody::from))),
+    };
+    let server = tokio::spawn(async move {
+        let (mut stream, _) = listener.accept().await.unwrap();
+        let mut head = String::new();
+        while !head.ends_with("\r\n\r\n") {
+            head.push(stream.read_u8().await.unwrap().into());
+        }
+        let response = format!("HTTP/1.1 {status} X\r\n\r\n{body}");
+        stream.write_all(response.as_bytes()).await.unwrap();
+        head
+    });
+    (bucket, server)
+}
+
+#[tokio::test]
+async fn a_key_is_escaped_once_and_an_error_omits_the_session_token() {
+    let xml = "<Error><Code>Denied</Code><Message>No\nTOKEN</Message><A>TOKEN</A></Error>";
+    let (bucket, request) = responding(403, xml.into()).await;
+    let error = bucket.delete("a b/ä+?.toml").await.unwrap_err();
+    assert_eq!(error.to_string(), "403 Forbidden Denied");
+    assert!(!format!("{error:?}").contains("TOKEN"));
+    let request = request.await.unwrap();
+    assert!(request.starts_with("DELETE /b/a%20b/%C3%A4%2B%3F.toml "));
+}
+
+#[tokio::test]
+async fn a_copy_succeeds_only_with_a_result() {
+    for (xml, is_copied) in [(" ", false), ("<CopyObjectResult/>", true)] {
+        let (bucket, _) = responding(200, xml.into()).await;
+        assert_eq!(bucket.copy("a", "b").await.is_ok(), is_copied);
+    }
+}
+
+#[tokio::test]
+async fn foreign_keys_do_not_fail_a_listing() {
+    let fields = "<Size>1</Size><LastModified>2026-01-01T00:00:00Z</LastModified>";
+    let entries = ["a/", "a//b", "a/b", "a/&#9;"]
+        .map(|key| format!("<Contents><Key>{key}</Key>{fields}</Contents>"));
+    let xml = format!("<ListBucketResult>{}</ListBucketResult>", entries.concat());
+    let (bucket, _) = responding(200, xml).await;
+    let objects = bucket.list("a/", None).await.unwrap().result.objects;
+    assert_eq!(objects.len(), 1);
+    assert_eq!(objects[0].location.as_ref(), "a/b");
+}
