@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use hookgate_ingest::outcome::Outcome;
+use hookgate_net::client::endpoint::{BufferedResponse, Endpoint};
 use hookgate_process::clock::{Clock as _, SystemClock};
 use http::header::{self, HeaderName};
 use http::request::Parts;
@@ -17,7 +18,7 @@ use hyper::body::Incoming;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::time::timeout;
 
-use super::client::{self, BufferedResponse, ClientError, Endpoint};
+use super::client::{self, ClientError};
 use super::response_body::{ResponseBody, response};
 use super::{ConnectionInfo, ConnectionLimits, RequestHandler, closing};
 

@@ -1,11 +1,13 @@
 //! The outbound HTTP/1.1 client. It pools connections, can use a forward proxy, and never follows redirects.
 
 mod connector;
+pub mod endpoint;
 
 use std::error::Error;
 use std::io;
 use std::time::Duration;
 
+use connector::{Connector, ProxyFailure};
 use http::Request;
 use http::header::PROXY_AUTHORIZATION;
 use http::uri::Scheme;
@@ -17,7 +19,6 @@ use rustls::ClientConfig;
 
 use crate::address::{FilteringResolver, ResolveError};
 use crate::proxy::Proxy;
-use connector::{Connector, ProxyFailure};
 
 /// The settings of a [`PooledClient`].
 #[derive(Debug)]

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | [`address`] | the private-address filter, and a DNS resolver that applies it |
 //! | [`tls`] | rustls configuration for clients, and PEM parsing |
-//! | [`client`] | the pooled outbound HTTP client |
+//! | [`client`] | the outbound HTTP client |
 //! | [`proxy`] | the `proxy` setting, which selects a forward proxy for each request |
 //! | [`forward`] | converts an event into the request that an application receives |
 

@@ -11,9 +11,9 @@ use std::path::{Path, PathBuf};
 use data_encoding::BASE64;
 use hookgate_backend::delivery::RejectKind;
 use hookgate_ingest::outcome::Outcome;
-use hookgate_listeners::client::BufferedResponse;
 use hookgate_listeners::recorder::Exchange;
 use hookgate_message::escape;
+use hookgate_net::client::endpoint::BufferedResponse;
 use http::HeaderMap;
 use serde::{Serialize, Serializer};
 

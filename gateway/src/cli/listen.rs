@@ -7,8 +7,9 @@ use std::io::Write;
 use std::time::Duration;
 
 use hookgate_listeners::admin::OBJECTS_PATH;
-use hookgate_listeners::client::{self, ClientError, Endpoint, UrlError};
+use hookgate_listeners::client::{self, ClientError};
 use hookgate_message::{Message, Received, escape};
+use hookgate_net::client::endpoint::{Endpoint, UrlError};
 use hookgate_net::forward::{Forwarding, RequestMode};
 use hookgate_process::clock::{Clock as _, SystemClock};
 use http::uri::PathAndQuery;

@@ -5,9 +5,10 @@ use std::path::{Path, PathBuf};
 
 use hookgate_backend::delivery::RejectKind;
 use hookgate_ingest::outcome::Outcome;
-use hookgate_listeners::client::{BufferedResponse, ClientError};
+use hookgate_listeners::client::ClientError;
 use hookgate_listeners::route;
 use hookgate_message::escape;
+use hookgate_net::client::endpoint::BufferedResponse;
 use hookgate_plugin_host::sample::{self, SampleError, SampleRequest};
 use hookgate_plugin_tools::vectors::{self, Expectation, Vector, VectorsError};
 use hookgate_process::clock::{Clock as _, SystemClock};

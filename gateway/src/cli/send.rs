@@ -10,8 +10,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use hookgate_listeners::client::{self, BufferedResponse, ClientError, Endpoint};
+use hookgate_listeners::client::{self, ClientError};
 use hookgate_message::escape;
+use hookgate_net::client::endpoint::{BufferedResponse, Endpoint};
 use hookgate_plugin_host::sample::{self, SampleError, SampleRequest, SampleValues};
 use hookgate_process::clock::{Clock, SystemClock};
 

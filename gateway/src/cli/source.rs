@@ -4,8 +4,8 @@
 use std::sync::Arc;
 
 use hookgate_ingest::tenants::{Source, SourcePolicy, Tenants};
-use hookgate_listeners::client::{Endpoint, UrlError};
 use hookgate_net::address::connectable;
+use hookgate_net::client::endpoint::{Endpoint, UrlError};
 use hookgate_plugin_host::{Sandbox, SandboxError, SourceSetup, WasmPlugin};
 use hookgate_process::clock::{SharedClock, SystemClock};
 use hookgate_providers::registry::Registry;
@@ -83,7 +83,6 @@ pub(super) fn gateway(to: Option<&str>, settings: &Settings) -> Result<Endpoint,
             proxy_protocol,
             ..destination
         }),
-        Err(UrlError::Tls(error)) => Err(SourceError::Tls(error.to_string())),
         _ => Err(SourceError::Address(url)),
     }
 }

@@ -10,9 +10,6 @@ use tokio::net::TcpStream;
 /// The maximum size of a header, in bytes. Those of cloud load balancers have a few hundred at most.
 const MAX_HEADER: usize = 4 << 10;
 
-/// The header of a connection that is not relayed for anybody.
-pub const LOCAL_HEADER: &[u8] = b"PROXY UNKNOWN\r\n";
-
 /// The reason why a connection has no valid header.
 #[derive(Debug, thiserror::Error)]
 pub enum ProxyHeaderError {

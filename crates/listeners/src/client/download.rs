@@ -5,18 +5,16 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
+use hookgate_net::client::endpoint::{Endpoint, RequestError};
 use hookgate_process::admin::AdminToken;
+use http::Request;
 use http::response::Parts;
-use http::{Request, Response};
-use http_body_util::{BodyExt as _, Empty};
+use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
-use hyper::client::conn::http1;
-use hyper_util::rt::TokioIo;
-use tokio::net::TcpStream;
 use tokio::runtime::Runtime;
 use tokio::time::timeout;
 
-use super::{ClientError, ListenerKind, SendError, answer_error, connect, with_token};
+use super::{ClientError, ListenerKind, with_token};
 
 /// How long the listener may send nothing. A gateway of an earlier release first finishes compacting its database.
 const SILENCE: Duration = Duration::from_secs(300);
@@ -38,11 +36,12 @@ impl Download {
         address: SocketAddr,
         target: &str,
     ) -> Result<Self, ClientError> {
-        let request = with_token(Request::get(target), token).header("host", address.to_string());
-        let stream = runtime.block_on(connect(ListenerKind::Admin, &[address]))?;
-        let response = runtime.block_on(response_head(stream, request));
-        let response =
-            response.map_err(|error| answer_error(ListenerKind::Admin, address, &*error))?;
+        let endpoint = Endpoint::from(address);
+        let response = endpoint.request(with_token(Request::get(target), token), Bytes::new());
+        let response = runtime
+            .block_on(async { timeout(SILENCE, response).await })
+            .unwrap_or_else(|elapsed| Err(RequestError::Exchange(elapsed.into())))
+            .map_err(|error| ClientError::new(ListenerKind::Admin, address, error))?;
         let (head, body) = response.into_parts();
         Ok(Self {
             head,
@@ -51,18 +50,6 @@ impl Download {
             runtime,
         })
     }
-}
-
-async fn response_head(
-    stream: TcpStream,
-    request: http::request::Builder,
-) -> Result<Response<Incoming>, SendError> {
-    let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
-    tokio::spawn(connection);
-    let response = sender.send_request(request.body(Empty::<Bytes>::new())?);
-    // If the connection closes just as hyper queues the request, the request does not fail until the sender is dropped.
-    drop(sender);
-    Ok(timeout(SILENCE, response).await??)
 }
 
 impl Read for Download {

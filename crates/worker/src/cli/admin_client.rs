@@ -1,18 +1,15 @@
 //! Sends requests to the admin listener of a running worker.
 
-use std::io::{self, Write};
+use std::io::Write;
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
 use hookgate_net::address::connectable;
+use hookgate_net::client::endpoint::Endpoint;
 use hookgate_parking::file::layout::ADMIN_FILE;
 use http::header::AUTHORIZATION;
 use http::{Method, Request, StatusCode};
-use http_body_util::{BodyExt, Full};
-use hyper::client::conn::http1;
-use hyper_util::rt::TokioIo;
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use super::source::WorkerLocator;
@@ -35,35 +32,20 @@ pub(super) async fn ask(
     within: Duration,
 ) -> Result<(StatusCode, Bytes), CommandError> {
     let at = connectable(admin(worker)?);
-    let asked = async {
-        let stream = TcpStream::connect(at).await?;
-        let handshake = http1::handshake(TokioIo::new(stream)).await;
-        let (mut sender, connection) = handshake.map_err(io::Error::other)?;
-        tokio::spawn(connection);
-        let mut request = Request::builder();
-        if let Some(token) = &worker.token {
-            request = request.header(AUTHORIZATION, token.authorization());
-        }
-        let request = request
-            .method(method)
-            .uri(path)
-            .header("host", at.to_string())
-            .header(COMMAND_HEADER, "1")
-            .body(Full::new(Bytes::from(body)))
-            .map_err(io::Error::other)?;
-        let answer = sender.send_request(request).await;
-        let (head, body) = answer.map_err(io::Error::other)?.into_parts();
-        let body = body.collect().await.map_err(io::Error::other)?;
-        Ok((head.status, body.to_bytes()))
+    let mut request = Request::builder().method(method).uri(path);
+    if let Some(token) = &worker.token {
+        request = request.header(AUTHORIZATION, token.authorization());
+    }
+    let request = request.header(COMMAND_HEADER, "1");
+    let error = match timeout(within, Endpoint::from(at).send(request, body.into())).await {
+        Ok(Ok(response)) => return Ok((response.status, response.body)),
+        Ok(Err(error)) => error.to_string(),
+        Err(_) => format!("timed out after {within:?}"),
     };
-    let asked = timeout(within, asked).await;
-    let late = |_| Err(io::Error::other(format!("timed out after {within:?}")));
-    asked.unwrap_or_else(late).map_err(|error| {
-        failed(format!(
-            "cannot reach the worker at {at}: {error}\n\
-             hint: check that the worker is running and was started with this `admin.listen`"
-        ))
-    })
+    Err(failed(format!(
+        "cannot reach the worker at {at}: {error}\n\
+         hint: check that the worker is running and was started with this `admin.listen`"
+    )))
 }
 
 /// Returns the admin listener's address. The address that the running worker recorded in the parking directory takes

@@ -5,9 +5,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use hookgate_control::WARNINGS_HEADER;
-use hookgate_listeners::client::{Endpoint, ListenerKind, send_to};
+use hookgate_listeners::client::{ListenerKind, send_to};
 use hookgate_message::escape;
 use hookgate_net::address::connectable;
+use hookgate_net::client::endpoint::Endpoint;
 use hookgate_process::admin::AdminToken;
 use hookgate_settings::api::read_token;
 use hookgate_settings::secret::{Environment, ProcessEnvironment, SecretRef};
@@ -181,7 +182,6 @@ impl ApiClient {
         let mut request = Request::builder()
             .method(method)
             .uri(format!("{}/{path}", self.base))
-            .header(header::HOST, self.endpoint.authority.as_str())
             .header(header::AUTHORIZATION, self.token.authorization())
             .header(header::CONTENT_TYPE, "application/json");
         if let Some((name, value)) = precondition {
