@@ -1,4 +1,5 @@
-//! Decodes request bodies, for provider plugins and for templates.
+//! Decodes request bodies, for provider plugins and for templates, and formats them for display.
 
 pub mod coding;
+pub mod display;
 pub mod multipart;

@@ -7,6 +7,7 @@
 use std::borrow::Cow;
 
 use data_encoding::BASE64;
+use hookgate_net::body::display::{Whitespace, json_tokens};
 use http::header::HOST;
 use memchr::memmem;
 
@@ -373,42 +374,22 @@ enum JsonSpacing {
 fn spaced(json: &[u8], spaces: JsonSpacing) -> Option<Vec<u8>> {
     matches!(json.trim_ascii_start().first(), Some(b'{' | b'[')).then_some(())?;
     let mut spaced = Vec::with_capacity(json.len());
-    let (mut depth, mut last, mut rest) = (0_usize, 0, json.trim_ascii_start());
-    while let [first, after @ ..] = rest {
-        let (opened, closes) = (matches!(last, b'{' | b'['), matches!(first, b'}' | b']'));
-        depth = depth.saturating_sub(usize::from(closes));
-        if spaces == JsonSpacing::Indented && (last == b',' || opened != closes) {
+    let mut end = 0;
+    for (whitespace, token) in json_tokens(json) {
+        if let (JsonSpacing::Indented, Whitespace::Line(depth)) = (spaces, whitespace) {
             spaced.push(b'\n');
             spaced.resize(spaced.len() + 2 * depth, b' ');
-        } else if spaces != JsonSpacing::None && matches!(last, b',' | b':') {
+        } else if spaces != JsonSpacing::None && matches!(spaced.last(), Some(b',' | b':')) {
             spaced.push(b' ');
         }
-        let length = if *first == b'"' {
-            1 + text_length(after)?
-        } else {
-            1
-        };
-        spaced.extend_from_slice(&rest[..length]);
-        depth += usize::from(matches!(first, b'{' | b'['));
-        (last, rest) = (*first, rest[length..].trim_ascii_start());
+        end = token.end;
+        spaced.extend_from_slice(&json[token]);
         // The total indentation grows quadratically with the nesting depth.
         if spaced.len() > json.len() + MAX_GROWN {
             return None;
         }
     }
-    Some(spaced)
-}
-
-/// Returns the length of a JSON string, from after its opening quote up to and including its closing quote.
-fn text_length(text: &[u8]) -> Option<usize> {
-    let mut at = 0;
-    loop {
-        at += memchr::memchr2(b'"', b'\\', text.get(at..)?)?;
-        if text[at] == b'"' {
-            return Some(at + 1);
-        }
-        at += 2;
-    }
+    json[end..].trim_ascii().is_empty().then_some(spaced)
 }
 
 #[cfg(test)]

@@ -1,11 +1,7 @@
 //! Formats a payload for display: JSON is indented, other text is unchanged, and binary data becomes a hex dump.
 
-use std::fmt::Write as _;
-
+use hookgate_net::body::display::{hex_lines, json_tokens};
 use serde::de::IgnoredAny;
-
-/// The maximum indentation depth. Without a limit, the output would grow quadratically with the nesting depth.
-const DEEPEST: usize = 16;
 
 /// The number of bytes shown of a payload that is not UTF-8.
 const BYTES: usize = 256;
@@ -17,59 +13,18 @@ pub fn readable(body: &[u8]) -> (&'static str, String) {
             ("JSON, indented here", indented(text))
         }
         Ok(text) => ("text", text.to_owned()),
-        Err(_) if body.len() <= BYTES => ("not UTF-8", hexadecimal(body)),
+        Err(_) if body.len() <= BYTES => ("not UTF-8", hex_lines(body).collect()),
         Err(_) => (
             "not UTF-8; truncated here, --json prints all of it",
-            hexadecimal(&body[..BYTES]),
+            hex_lines(&body[..BYTES]).collect(),
         ),
     }
 }
 
-/// Indents valid JSON by changing only whitespace. Parsing and serializing would round numbers and merge duplicate
-/// keys, which could hide the reason why the event failed.
 fn indented(json: &str) -> String {
-    let (mut out, mut depth) = (String::new(), 0);
-    let (mut in_string, mut is_escaped, mut previous) = (false, false, ' ');
-    for character in json.chars() {
-        if in_string {
-            in_string = is_escaped || character != '"';
-            is_escaped = !is_escaped && character == '\\';
-        } else if character.is_ascii_whitespace() {
-            continue;
-        } else {
-            let (opened, closes) = (
-                matches!(previous, '{' | '['),
-                matches!(character, '}' | ']'),
-            );
-            depth = depth + usize::from(opened) - usize::from(closes);
-            if opened != closes || previous == ',' {
-                let _ = write!(out, "\n{:1$}", "", 2 * depth.min(DEEPEST));
-            } else if previous == ':' {
-                out.push(' ');
-            }
-            (in_string, previous) = (character == '"', character);
-        }
-        out.push(character);
-    }
-    out
-}
-
-fn hexadecimal(bytes: &[u8]) -> String {
-    let rows = bytes.chunks(16).map(|row| {
-        let digits: String = row.iter().map(|byte| format!("{byte:02x} ")).collect();
-        let letter = |byte: &u8| {
-            if byte.is_ascii_graphic() {
-                char::from(*byte)
-            } else {
-                '.'
-            }
-        };
-        format!(
-            "{digits:49}{}\n",
-            row.iter().map(letter).collect::<String>()
-        )
-    });
-    rows.collect()
+    json_tokens(json.as_bytes())
+        .flat_map(|(whitespace, token)| [whitespace.as_str(), &json[token]])
+        .collect()
 }
 
 #[cfg(test)]

@@ -1,0 +1,79 @@
+//! Lays out a body as indented JSON or as a hex dump.
+//!
+//! Only the whitespace of JSON changes. Parsing and serializing would reorder keys, drop duplicates and round numbers.
+
+use std::ops::Range;
+
+/// A line break with the maximum indentation, which keeps the output proportional to the input.
+const DEEPEST_LINE: &str = "\n                                ";
+
+/// The whitespace before a token of indented JSON.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Whitespace {
+    /// No whitespace.
+    None,
+    /// One space.
+    Space,
+    /// A new line at this nesting depth.
+    Line(usize),
+}
+
+impl Whitespace {
+    /// Returns the text, with two spaces for each of the first 16 levels.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::None => "",
+            Self::Space => " ",
+            Self::Line(depth) => DEEPEST_LINE.get(..=2 * depth).unwrap_or(DEEPEST_LINE),
+        }
+    }
+}
+
+/// Returns the position of each token, with the whitespace that indents it. The JSON is not validated, but the tokens
+/// end before an unterminated string.
+pub fn json_tokens(json: &[u8]) -> impl Iterator<Item = (Whitespace, Range<usize>)> {
+    let mut end = 0;
+    let mut depth = 0_usize;
+    let mut previous = 0;
+    std::iter::from_fn(move || {
+        let rest = json[end..].trim_ascii_start();
+        let start = json.len() - rest.len();
+        end = start + token_length(rest)?;
+        let has_opened = matches!(previous, b'{' | b'[');
+        let closes = matches!(rest[0], b'}' | b']');
+        depth = (depth + usize::from(has_opened)).saturating_sub(usize::from(closes));
+        let whitespace = match previous {
+            _ if previous == b',' || has_opened != closes => Whitespace::Line(depth),
+            b':' => Whitespace::Space,
+            _ => Whitespace::None,
+        };
+        previous = rest[0];
+        Some((whitespace, start..end))
+    })
+}
+
+fn token_length(json: &[u8]) -> Option<usize> {
+    if *json.first()? != b'"' {
+        let is_delimiter = |byte: &u8| byte.is_ascii_whitespace() || b"{}[],:\"".contains(byte);
+        let length = json.iter().position(is_delimiter);
+        return Some(length.unwrap_or(json.len()).max(1));
+    }
+    let mut index = 1;
+    loop {
+        index += memchr::memchr2(b'"', b'\\', json.get(index..)?)?;
+        if json[index] == b'"' {
+            return Some(index + 1);
+        }
+        index += 2;
+    }
+}
+
+/// Returns the lines of a hex dump, with 16 bytes and a line break each.
+pub fn hex_lines(bytes: &[u8]) -> impl Iterator<Item = String> {
+    bytes.chunks(16).map(|line| {
+        let digits: String = line.iter().map(|byte| format!("{byte:02x} ")).collect();
+        let printable = |&byte: &u8| if byte.is_ascii_graphic() { byte } else { b'.' };
+        let letters: String = line.iter().map(printable).map(char::from).collect();
+        format!("{digits:49}{letters}\n")
+    })
+}
