@@ -14,22 +14,19 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use hookgate_config::watch::{SETTLED, WatchedFiles};
+use hookgate_config::watch::WatchedFiles;
 use hookgate_engine::pending_reload::PendingReload;
 use hookgate_ingest::pipeline::Gateway;
 use hookgate_ingest::tenants::Tenants;
 use hookgate_listeners::readiness::Readiness;
 use hookgate_listeners::sqs::AccessKeys;
 use hookgate_plugin_host::Sandbox;
-use hookgate_process::clock::after;
 use hookgate_settings::aws_environment::AwsEnvironment;
 use hookgate_settings::secret::SecretRef;
 use hookgate_settings::{LoadedConfig, Settings};
 use hookgate_telemetry::target;
+use hookgate_worker::watcher::{Reload, ReloadIntervals};
 use remote::AwsRefresher;
-use tokio::signal::unix::Signal;
-use tokio::task::{JoinError, spawn_blocking};
-use tokio::time::Instant;
 
 use super::api::ApiService;
 use super::backends::Backends;
@@ -49,10 +46,10 @@ const SAVING: Duration = Duration::from_secs(2);
 /// The maximum interval between checks of the certificates.
 const CERTIFICATE_CHECK: Duration = Duration::from_hours(1);
 
-/// Watches for changes and replaces the configuration of a running gateway.
+/// Replaces the configuration of a running gateway.
 pub(super) struct Reloader {
     file: PathBuf,
-    pending: Arc<PendingReload>,
+    pub pending: Arc<PendingReload>,
     sandbox: Arc<Sandbox>,
     live: Arc<ArcSwap<ActiveConfig>>,
     gateway: Arc<Gateway<Backends>>,
@@ -127,168 +124,8 @@ impl Reloader {
         Arc::new(reload)
     }
 
-    /// Polls the files and the secrets in AWS for changes, and reloads immediately on SIGHUP. Never returns.
-    pub(super) async fn watch(self: Arc<Self>, mut hangup: Signal) {
-        let mut changed: Option<WatchedFiles> = None;
-        let (mut looked, mut refreshed) = (Instant::now(), Instant::now());
-        loop {
-            let (watch, refresh) = self.pauses(changed.is_some());
-            let save = self
-                .tried()
-                .remote
-                .is_unsaved()
-                .then_some(SAVING)
-                .or(Some(CERTIFICATE_CHECK));
-            tokio::select! {
-                _ = hangup.recv() => {
-                    tracing::info!(
-                        target: target::RELOAD,
-                        "SIGHUP: reading the configuration and the plugins"
-                    );
-                    changed = None;
-                    let _ = self.blocking(|this, tried| tried.remote.fetched.fetch_text(&this.file)).await;
-                    self.attempt().await;
-                }
-                stamp = self.pending.next_poll(watch, looked, changed.is_some()) => {
-                    let now = self.blocking(Self::untried).await.unwrap_or_default();
-                    // If two consecutive polls see the same content, the files are no longer being written.
-                    let is_settled = now.is_some() && now == changed;
-                    changed = now.filter(|_| !is_settled);
-                    if is_settled {
-                        self.attempt().await;
-                    }
-                    if changed.is_none() {
-                        self.pending.finish(stamp);
-                    }
-                    looked = Instant::now();
-                }
-                () = after(refresh, refreshed) => {
-                    let _ = self.blocking(Self::refresh).await;
-                    refreshed = Instant::now();
-                }
-                // Every step retries the write and checks the certificates. This empty one covers a gateway that rarely polls.
-                () = after(save, Instant::now()) => {
-                    let _ = self.blocking(|_, _| ()).await;
-                }
-            }
-        }
-    }
-
-    /// Returns the interval for polling the files and the interval for refreshing secrets. `None` means disabled.
-    fn pauses(&self, is_changing: bool) -> (Option<Duration>, Option<Duration>) {
-        let settings = &self.live.load().loaded.settings;
-        let most = if is_changing { SETTLED } else { Duration::MAX };
-        let sooner = self
-            .readiness
-            .refresh_troubles()
-            .is_grave
-            .then_some(STARTING);
-        (
-            settings.watch.map(|every| every.min(most)),
-            sooner.or(settings.secret_refresh),
-        )
-    }
-
     fn tried(&self) -> MutexGuard<'_, LastAttempt> {
         self.tried.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Runs a step that may block on the disk or on AWS in the blocking thread pool, then refreshes the certificates and reports any
-    /// AWS problems.
-    async fn blocking<T: Send + 'static>(
-        self: &Arc<Self>,
-        step: fn(&Self, &mut LastAttempt) -> T,
-    ) -> Result<T, JoinError> {
-        let this = Arc::clone(self);
-        let work = move || {
-            let mut tried = this.tried();
-            let result = step(&this, &mut tried);
-            this.certificates.refresh(
-                &this.live.load_full().loaded.settings,
-                &tried.remote.fetched,
-            );
-            tried.remote.save_again(&this.file);
-            tried.remote.tell(&this);
-            result
-        };
-        spawn_blocking(work).await
-    }
-
-    /// Returns the current state of the watched files, or `None` if they are unchanged since the last attempt.
-    fn untried(&self, tried: &mut LastAttempt) -> Option<WatchedFiles> {
-        tried.remote.fetched.fetch_text(&self.file);
-        Some(tried.look(&self.file)).filter(|now| *now != tried.files)
-    }
-
-    /// Fetches the secrets from AWS again. This includes the secrets of a rejected change, which may have failed only
-    /// because a secret was missing.
-    fn refresh(&self, tried: &mut LastAttempt) {
-        let settings = &self.live.load_full().loaded.settings;
-        let all = settings.secrets().chain(tried.settings.secrets());
-        tried.remote.fetched.fetch_secrets(settings, all);
-        if tried.remote.rotate(self) && self.readiness.refused().is_some() {
-            tried.files = WatchedFiles::default();
-        }
-    }
-
-    /// Attempts a reload, and reports the result in the log, at `/readyz` and in the metrics.
-    async fn attempt(self: &Arc<Self>) {
-        let outcome = self.blocking(Self::try_files).await;
-        let outcome =
-            outcome.unwrap_or_else(|error| Err(format!("the reload failed unexpectedly: {error}")));
-        let is_taken = outcome.is_ok();
-        match &outcome {
-            Ok(sources) => tracing::info!(
-                target: target::RELOAD,
-                sources, "the configuration and the plugins were reloaded"
-            ),
-            Err(why) => tracing::error!(
-                target: target::RELOAD,
-                "the files as they are now are refused; what was before holds\n{why}"
-            ),
-        }
-        self.readiness.refuse(outcome.err());
-        // Update the metric last, so that a client that sees the new count also finds the reason at `/readyz`.
-        if let Some(worker) = self.worker.slot.get() {
-            worker.count_reload(is_taken);
-        }
-        self.gateway.telemetry.reloaded(is_taken);
-    }
-
-    fn try_files(&self, tried: &mut LastAttempt) -> Result<usize, String> {
-        // Record the files' state before loading them, so that the next poll detects a change made during the reload.
-        // The configuration names the other files, so it is recorded first, and they are recorded after it is parsed.
-        let of_config = files::configuration(&self.file, &tried.files);
-        let read = hookgate_settings::read(&self.file, &tried.remote.fetched);
-        let is_valid = read
-            .as_ref()
-            .is_ok_and(|loaded| !loaded.problems.has_errors());
-        let read = read.map(|loaded| loaded.for_role(tried.settings.role));
-        if is_valid && let Ok(loaded) = &read {
-            tried.settings = loaded.settings.clone();
-        }
-        tried.files = files::with_referenced(of_config, &tried.settings, &tried.files)
-            .with_object(&self.file, tried.remote.fetched.text());
-        let remote = &mut tried.remote;
-        let outcome = match read {
-            Ok(loaded) => compile(|| self.take(loaded, &mut remote.fetched)),
-            Err(problems) => Err(problems.to_string()),
-        };
-        if outcome.is_ok() {
-            remote.taken(self);
-        } else {
-            remote.rotate(self);
-        }
-        let settings = &self.live.load_full().loaded.settings;
-        if outcome.is_ok() {
-            log_rotated_files(settings, &tried.files, &tried.applied);
-            tried.applied.clone_from(&tried.files);
-        }
-        remote
-            .fetched
-            .secrets
-            .keep(settings.secrets().chain(tried.settings.secrets()));
-        outcome
     }
 
     /// Validates and compiles everything, and then applies the result. Returns the number of sources. After an
@@ -371,6 +208,113 @@ impl Reloader {
         gateway
             .telemetry
             .sources(all.unavailable(), all.forgeable());
+    }
+}
+
+impl Reload for Reloader {
+    /// The number of sources.
+    type Summary = usize;
+
+    fn intervals(&self) -> ReloadIntervals {
+        let settings = &self.live.load().loaded.settings;
+        let lacks_secrets = self.readiness.refresh_troubles().is_grave;
+        let retry_save = self.tried().remote.is_unsaved().then_some(SAVING);
+        ReloadIntervals {
+            poll: settings.watch,
+            refresh: lacks_secrets
+                .then_some(STARTING)
+                .or(settings.secret_refresh),
+            idle: retry_save.or(Some(CERTIFICATE_CHECK)),
+        }
+    }
+
+    fn changes(&self) -> Option<WatchedFiles> {
+        let mut tried = self.tried();
+        tried.remote.fetched.fetch_text(&self.file);
+        Some(tried.look(&self.file)).filter(|now| *now != tried.files)
+    }
+
+    fn on_hangup(&self) {
+        tracing::info!(target: target::RELOAD, "SIGHUP: reading the configuration and the plugins");
+        self.tried().remote.fetched.fetch_text(&self.file);
+    }
+
+    /// Fetches the secrets from AWS again. This includes the secrets of a rejected change, which may have failed only
+    /// because a secret was missing.
+    fn refresh(&self) {
+        let tried = &mut *self.tried();
+        let settings = &self.live.load_full().loaded.settings;
+        let all = settings.secrets().chain(tried.settings.secrets());
+        tried.remote.fetched.fetch_secrets(settings, all);
+        if tried.remote.rotate(self) && self.readiness.refused().is_some() {
+            tried.files = WatchedFiles::default();
+        }
+    }
+
+    fn report(&self, outcome: Result<usize, String>) {
+        let is_taken = outcome.is_ok();
+        match &outcome {
+            Ok(sources) => tracing::info!(
+                target: target::RELOAD,
+                sources, "the configuration and the plugins were reloaded"
+            ),
+            Err(why) => tracing::error!(
+                target: target::RELOAD,
+                "the files as they are now are refused; what was before holds\n{why}"
+            ),
+        }
+        self.readiness.refuse(outcome.err());
+        // Update the metric last, so that a client that sees the new count also finds the reason at `/readyz`.
+        if let Some(worker) = self.worker.slot.get() {
+            worker.count_reload(is_taken);
+        }
+        self.gateway.telemetry.reloaded(is_taken);
+    }
+
+    fn reload(&self) -> Result<usize, String> {
+        let tried = &mut *self.tried();
+        // Record the files' state before loading them, so that the next poll detects a change made during the reload.
+        // The configuration names the other files, so it is recorded first, and they are recorded after it is parsed.
+        let of_config = files::configuration(&self.file, &tried.files);
+        let read = hookgate_settings::read(&self.file, &tried.remote.fetched);
+        let is_valid = read
+            .as_ref()
+            .is_ok_and(|loaded| !loaded.problems.has_errors());
+        let read = read.map(|loaded| loaded.for_role(tried.settings.role));
+        if is_valid && let Ok(loaded) = &read {
+            tried.settings = loaded.settings.clone();
+        }
+        tried.files = files::with_referenced(of_config, &tried.settings, &tried.files)
+            .with_object(&self.file, tried.remote.fetched.text());
+        let remote = &mut tried.remote;
+        let outcome = match read {
+            Ok(loaded) => compile(|| self.take(loaded, &mut remote.fetched)),
+            Err(problems) => Err(problems.to_string()),
+        };
+        if outcome.is_ok() {
+            remote.taken(self);
+        } else {
+            remote.rotate(self);
+        }
+        let settings = &self.live.load_full().loaded.settings;
+        if outcome.is_ok() {
+            log_rotated_files(settings, &tried.files, &tried.applied);
+            tried.applied.clone_from(&tried.files);
+        }
+        remote
+            .fetched
+            .secrets
+            .keep(settings.secrets().chain(tried.settings.secrets()));
+        outcome
+    }
+
+    /// Refreshes the certificates, retries writing the last good copy, and reports any AWS problems.
+    fn after_step(&self) {
+        let remote = &mut self.tried().remote;
+        let settings = &self.live.load_full().loaded.settings;
+        self.certificates.refresh(settings, &remote.fetched);
+        remote.save_again(&self.file);
+        remote.tell(self);
     }
 }
 

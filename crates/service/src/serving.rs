@@ -16,6 +16,7 @@ use hookgate_process::signals::StopSignals;
 use hookgate_settings::tls::TlsListener;
 use hookgate_settings::{Role, Settings};
 use hookgate_telemetry::target;
+use hookgate_worker::watcher;
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
@@ -97,7 +98,8 @@ impl Service {
                 .as_ref()
                 .map(|api| url(api, self.certificates.of(TlsListener::Api).is_some())),
         });
-        let reload = tokio::spawn(Arc::clone(&self.reload).watch(hangup));
+        let pending = Arc::clone(&self.reload.pending);
+        let reload = tokio::spawn(watcher::watch(Arc::clone(&self.reload), pending, hangup));
         let mut limits = settings.http.clone();
         limits.max_connections = process_limits::raise_file_limit(limits.max_connections);
         let of_queue = limits.clone();

@@ -31,7 +31,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::assembly::StartError;
 use crate::config;
-use crate::reload::{self, FixedSettings, Reloader};
+use crate::reload::{self, FixedSettings};
 
 /// The released log target.
 const LOG_TARGET: &str = "hookgate_consumer::cli";
@@ -267,7 +267,7 @@ fn run(source: &ConfigSource, out: &mut dyn Write) -> Result<(), CommandError> {
         ready(at, out);
     };
     let running = worker.run(stop.clone(), listens, async |worker| match file {
-        Some(file) => Reloader::new(file, fixed, worker).watch(hangup).await,
+        Some(file) => reload::watch(file, fixed, worker, hangup).await,
         None => reload::ignore(hangup, "a worker with `--to`").await,
     });
     until_signalled(runtime, &stop, running)

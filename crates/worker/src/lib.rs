@@ -13,3 +13,4 @@ mod relay;
 mod reload;
 mod replays;
 mod sample;
+pub mod watcher;

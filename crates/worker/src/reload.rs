@@ -3,20 +3,18 @@
 //! Any error rejects the whole change, and the previous configuration stays active.
 
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use hookgate_config::watch::{SETTLED, WatchedFiles};
+use hookgate_config::watch::WatchedFiles;
 use hookgate_destinations::ConfiguredDestination;
 use hookgate_engine::pending_reload::PendingReload;
-use hookgate_process::clock::after;
 use hookgate_worker_aws::sqs::QueueSettings;
 use tokio::signal::unix::Signal;
-use tokio::task::spawn_blocking;
-use tokio::time::Instant;
 
 use crate::assembly::StandaloneWorker;
 use crate::assembly::instance::WorkerInstance;
 use crate::config::reloadable::ReloadableFile;
+use crate::watcher::{self, Reload, ReloadIntervals};
 
 /// The released log target.
 const LOG_TARGET: &str = "hookgate_consumer::reload";
@@ -43,96 +41,59 @@ impl FixedSettings {
     }
 }
 
-/// Watches for changes and applies them to a running worker.
-pub(crate) struct Reloader {
+/// Applies changes to a running worker.
+struct Reloader {
+    file: Mutex<ReloadableFile>,
+    fixed: FixedSettings,
+    worker: Arc<WorkerInstance>,
+    /// The failures of the previous refresh, which are not logged again.
+    failures: Mutex<Vec<String>>,
+}
+
+/// Reloads the worker whenever its file or its secrets change. Never returns.
+pub(crate) async fn watch(
     file: ReloadableFile,
     fixed: FixedSettings,
     worker: Arc<WorkerInstance>,
-    /// The changed files at the previous poll.
-    changed: Option<WatchedFiles>,
-    /// The failures of the previous refresh, which are not logged again.
-    failures: Vec<String>,
+    hangup: Signal,
+) {
+    let pending = Arc::new(PendingReload::new(&file.path));
+    worker.follow_file(&pending);
+    let reloader = Reloader {
+        file: file.into(),
+        fixed,
+        worker,
+        failures: Mutex::default(),
+    };
+    watcher::watch(Arc::new(reloader), pending, hangup).await;
 }
 
-impl Reloader {
-    pub fn new(file: ReloadableFile, fixed: FixedSettings, worker: Arc<WorkerInstance>) -> Self {
-        Self {
-            file,
-            fixed,
-            worker,
-            changed: None,
-            failures: Vec::new(),
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Reload for Reloader {
+    type Summary = ();
+
+    fn intervals(&self) -> ReloadIntervals {
+        let [poll, refresh] = lock(&self.file).intervals();
+        ReloadIntervals {
+            poll,
+            refresh,
+            idle: None,
         }
     }
 
-    /// Polls the files and the secrets in AWS for changes, and reloads immediately on SIGHUP.
-    pub async fn watch(mut self, mut hangup: Signal) {
-        let (mut polled, mut refreshed) = (Instant::now(), Instant::now());
-        let pending = Arc::new(PendingReload::new(&self.file.path));
-        self.worker.follow_file(&pending);
-        let mut stamp = None;
-        loop {
-            if self.changed.is_none() {
-                pending.finish(stamp);
-            }
-            let [watch, refresh] = self.file.intervals();
-            let watch = watch.map(|every| {
-                if self.changed.is_some() {
-                    every.min(SETTLED)
-                } else {
-                    every
-                }
-            });
-            let step: fn(&mut Self) = tokio::select! {
-                _ = hangup.recv() => {
-                    tracing::info!(target: LOG_TARGET, "SIGHUP: reading the configuration");
-                    Self::reload
-                }
-                now = pending.next_poll(watch, polled, self.changed.is_some()) => {
-                    stamp = now;
-                    polled = Instant::now();
-                    Self::poll
-                }
-                () = after(refresh, refreshed) => {
-                    refreshed = Instant::now();
-                    Self::refresh
-                }
-            };
-            // Each step may block on the disk or on AWS.
-            let ran = spawn_blocking(move || {
-                step(&mut self);
-                self
-            });
-            match ran.await {
-                Ok(reloader) => self = reloader,
-                Err(error) => {
-                    return tracing::error!(target: LOG_TARGET, %error, "the configuration can no longer be reloaded");
-                }
-            }
-        }
+    fn changes(&self) -> Option<WatchedFiles> {
+        lock(&self.file).changes()
     }
 
-    fn poll(&mut self) {
-        let now = self.file.changes();
-        // If two consecutive polls see the same content, the files are no longer being written.
-        match now.is_some() && now == self.changed {
-            true => self.reload(),
-            false => self.changed = now,
-        }
+    fn on_hangup(&self) {
+        tracing::info!(target: LOG_TARGET, "SIGHUP: reading the configuration");
     }
 
-    fn reload(&mut self) {
-        self.changed = None;
-        let loaded = match self.file.load() {
-            Ok(loaded) => loaded,
-            Err(problems) => {
-                tracing::error!(
-                    target: LOG_TARGET,
-                    "the changed configuration was rejected, and the previous one stays active\n{problems}"
-                );
-                return self.worker.count_reload(false);
-            }
-        };
+    fn reload(&self) -> Result<(), String> {
+        let loaded = lock(&self.file).load().map_err(|error| error.to_string())?;
         for problem in loaded.problems.iter() {
             tracing::warn!(target: LOG_TARGET, %problem, hint = problem.hint, "the configuration has a problem");
         }
@@ -159,29 +120,37 @@ impl Reloader {
         }
         self.worker.reload(loaded.settings.plan);
         self.worker.history().configure(loaded.settings.history);
-        tracing::info!(target: LOG_TARGET, "the configuration was reloaded");
-        self.worker.count_reload(true);
+        Ok(())
     }
 
-    /// Applies secrets that were rotated in AWS.
-    fn refresh(&mut self) {
-        if let Some((plan, problems)) = self.file.refresh() {
+    fn report(&self, outcome: Result<(), String>) {
+        match &outcome {
+            Ok(()) => tracing::info!(target: LOG_TARGET, "the configuration was reloaded"),
+            Err(problems) => tracing::error!(
+                target: LOG_TARGET,
+                "the changed configuration was rejected, and the previous one stays active\n{problems}"
+            ),
+        }
+        self.worker.count_reload(outcome.is_ok());
+    }
+
+    fn refresh(&self) {
+        let mut file = lock(&self.file);
+        if let Some((plan, problems)) = file.refresh() {
             for problem in problems {
                 tracing::error!(target: LOG_TARGET, %problem, hint = problem.hint, "a rotated secret has a problem");
             }
             self.worker.reload(plan);
-            if let Some(history) = self.file.history() {
+            if let Some(history) = file.history() {
                 self.worker.history().configure(Some(history));
             }
         }
-        let failures = self.file.failures();
-        for failure in failures
-            .iter()
-            .filter(|failure| !self.failures.contains(failure))
-        {
+        let failures = file.failures();
+        let mut logged = lock(&self.failures);
+        for failure in failures.iter().filter(|failure| !logged.contains(failure)) {
             tracing::error!(target: LOG_TARGET, "{failure}");
         }
-        self.failures = failures;
+        *logged = failures;
     }
 }
 

@@ -3,6 +3,8 @@
 use std::fs;
 use std::sync::Arc;
 
+use hookgate_worker::watcher::Reload as _;
+
 use crate::Service;
 
 const CONFIG: &str = r#"
@@ -25,8 +27,8 @@ fn a_reload_replaces_only_the_source_whose_secret_has_changed() {
     let (kept, rotated) = (source("kept"), source("rotated"));
 
     write("rotated.key", "c5e1a9d37f0b6248d4a8c2e60f7b3915");
-    service.runtime.block_on(service.reload.attempt());
-    assert_eq!(service.readiness.refused(), None);
+    let _context = service.runtime.enter();
+    assert_eq!(service.reload.reload(), Ok(2));
     assert!(Arc::ptr_eq(&kept, &source("kept")));
     assert!(!Arc::ptr_eq(&rotated, &source("rotated")));
 }

@@ -1,0 +1,108 @@
+//! The loop that decides when `hookgate serve` and `hookgate-worker run` reload their configuration.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use hookgate_config::watch::{SETTLED, WatchedFiles};
+use hookgate_engine::pending_reload::PendingReload;
+use hookgate_process::clock::after;
+use tokio::signal::unix::Signal;
+use tokio::task::{JoinError, spawn_blocking};
+use tokio::time::Instant;
+
+/// The intervals of the periodic steps. `None` disables a step.
+pub struct ReloadIntervals {
+    /// Between polls of the files.
+    pub poll: Option<Duration>,
+    /// Between refreshes of the secrets in AWS.
+    pub refresh: Option<Duration>,
+    /// The maximum time between calls of [`Reload::after_step`].
+    pub idle: Option<Duration>,
+}
+
+/// A program's steps of reloading. They never overlap, and may block on the disk or on AWS.
+pub trait Reload: Send + Sync + 'static {
+    /// The details of a successful reload that the log shows.
+    type Summary: Send;
+
+    /// Returns the current intervals, without blocking.
+    fn intervals(&self) -> ReloadIntervals;
+
+    /// Returns the state of the watched files, or `None` if they are unchanged since the last attempt to reload.
+    fn changes(&self) -> Option<WatchedFiles>;
+
+    /// Runs before a reload that SIGHUP has requested.
+    fn on_hangup(&self);
+
+    /// Loads and applies the configuration. After an error, nothing has changed.
+    fn reload(&self) -> Result<Self::Summary, String>;
+
+    /// Logs and counts the result of a reload, without blocking.
+    fn report(&self, outcome: Result<Self::Summary, String>);
+
+    /// Applies secrets that were rotated in AWS.
+    fn refresh(&self);
+
+    /// Runs after every step that may block.
+    fn after_step(&self) {}
+}
+
+/// Polls the files and the secrets in AWS for changes, and reloads immediately on SIGHUP. Never returns.
+pub async fn watch<R: Reload>(program: Arc<R>, pending: Arc<PendingReload>, mut hangup: Signal) {
+    let mut changed = None;
+    let mut stamp = None;
+    let mut polled = Instant::now();
+    let mut refreshed = Instant::now();
+    loop {
+        let mut intervals = program.intervals();
+        if changed.is_some() {
+            intervals.poll = intervals.poll.map(|interval| interval.min(SETTLED));
+        } else {
+            pending.finish(stamp);
+        }
+        tokio::select! {
+            _ = hangup.recv() => {
+                changed = None;
+                let _ = run_step(&program, R::on_hangup).await;
+                reload(&program).await;
+            }
+            current = pending.next_poll(intervals.poll, polled, changed.is_some()) => {
+                stamp = current;
+                let files = run_step(&program, R::changes).await.unwrap_or_default();
+                // If two consecutive polls see the same content, the files are no longer being written.
+                let is_settled = files.is_some() && files == changed;
+                changed = files.filter(|_| !is_settled);
+                if is_settled {
+                    reload(&program).await;
+                }
+                polled = Instant::now();
+            }
+            () = after(intervals.refresh, refreshed) => {
+                let _ = run_step(&program, R::refresh).await;
+                refreshed = Instant::now();
+            }
+            () = after(intervals.idle, Instant::now()) => {
+                let _ = run_step(&program, |_| ()).await;
+            }
+        }
+    }
+}
+
+async fn reload<R: Reload>(program: &Arc<R>) {
+    let outcome = run_step(program, R::reload).await;
+    let outcome = outcome.map_err(|error| format!("the reload failed unexpectedly: {error}"));
+    program.report(outcome.flatten());
+}
+
+async fn run_step<R: Reload, T: Send + 'static>(
+    program: &Arc<R>,
+    step: fn(&R) -> T,
+) -> Result<T, JoinError> {
+    let program = Arc::clone(program);
+    let task = spawn_blocking(move || {
+        let result = step(&program);
+        program.after_step();
+        result
+    });
+    task.await
+}
