@@ -6,6 +6,11 @@ use std::process::ExitCode;
 use clap::Parser;
 use hookgate_consumer::cli::Cli;
 use hookgate_consumer::failpoint;
+use mimalloc::MiMalloc;
+
+/// The same allocator as in the gateway. Programs that use the library choose their own.
+#[global_allocator]
+static ALLOCATOR: MiMalloc = MiMalloc;
 
 fn main() -> ExitCode {
     failpoint::setup();

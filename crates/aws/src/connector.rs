@@ -92,10 +92,12 @@ impl AwsHttpClient {
         compared: Option<SkewMonitor>,
         proxy: Option<Proxy>,
     ) -> Self {
-        let roots = tls::try_system_roots().unwrap_or_else(|error| {
+        let roots = tls::shared_system_roots();
+        if roots.is_empty()
+            && let Err(error) = tls::try_system_roots()
+        {
             tracing::warn!(target: LOG_TARGET, %error, "no root certificates were found: TLS connections to AWS will fail");
-            rustls::RootCertStore::empty()
-        });
+        }
         let tls = tls::client_config(roots);
         Self {
             timeout,

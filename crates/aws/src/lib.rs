@@ -23,7 +23,7 @@ use std::time::Duration;
 use aws_config::retry::RetryConfig;
 use aws_config::stalled_stream_protection::StalledStreamProtectionConfig;
 use aws_config::timeout::TimeoutConfig;
-use aws_config::{BehaviorVersion, Region, SdkConfig};
+use aws_config::{BehaviorVersion, ConfigLoader, Region, SdkConfig};
 pub use connector::{AwsHttpClient, SkewMonitor};
 pub use endpoint::queue_region;
 pub use error::{CallFailure, failure, is_throttle};
@@ -53,16 +53,24 @@ pub async fn configuration(settings: &AwsSettings, timeout: Duration) -> SdkConf
         .connect_timeout(timeout)
         .operation_timeout(SILENCE.max(3 * timeout))
         .build();
-    let mut loader = aws_config::defaults(BehaviorVersion::latest())
+    loader(settings, timeout)
         .retry_config(RetryConfig::disabled())
         .timeout_config(timeouts)
         .stalled_stream_protection(StalledStreamProtectionConfig::disabled())
-        .http_client(AwsHttpClient::client(timeout, None, settings.proxy.clone()));
+        .load()
+        .await
+}
+
+/// Starts the configuration of any AWS client with the region, the endpoint and the HTTP client. Sent data may stay
+/// unacknowledged for `timeout`.
+pub fn loader(settings: &AwsSettings, timeout: Duration) -> ConfigLoader {
+    let http = AwsHttpClient::client(timeout, None, settings.proxy.clone());
+    let mut loader = aws_config::defaults(BehaviorVersion::latest()).http_client(http);
     if let Some(region) = &settings.region {
         loader = loader.region(Region::new(region.clone()));
     }
     if let Some(endpoint) = &settings.endpoint {
         loader = loader.endpoint_url(endpoint);
     }
-    loader.load().await
+    loader
 }

@@ -11,6 +11,7 @@ use aws_sdk_sqs::types::MessageAttributeValue;
 use aws_sdk_sqs::{Client, Config};
 use bytes::Bytes;
 use data_encoding::HEXLOWER;
+use hookgate_aws::AwsHttpClient;
 use hookgate_delivery::destination::Deliver;
 use hookgate_delivery::destination::pace::Pace;
 use hookgate_delivery::outcome::{FailedAttempt, Failure};
@@ -19,7 +20,7 @@ use hookgate_message::{
     attribute,
 };
 use hookgate_net::proxy::Proxy;
-use hookgate_worker_aws::client::{ClientSettings, http_client};
+use hookgate_worker_aws::client::ClientSettings;
 use hookgate_worker_aws::sqs::{QueueSettings, failed};
 use ring::digest::{SHA256, digest};
 use tokio::sync::OnceCell;
@@ -113,7 +114,7 @@ impl Queue {
         {
             return client.clone();
         }
-        let connections = http_client(self.timeout, self.proxy.clone());
+        let connections = AwsHttpClient::client(self.timeout, None, self.proxy.clone());
         let client = Client::from_conf(config.to_builder().http_client(connections).build());
         self.client
             .store(Some(Arc::new((client.clone(), Instant::now()))));

@@ -62,7 +62,7 @@ pub fn client_builder() -> ConfigBuilder<ClientConfig, WantsVerifier> {
 }
 
 /// Returns a client configuration that trusts only `roots`.
-pub fn client_config(roots: RootCertStore) -> ClientConfig {
+pub fn client_config(roots: impl Into<Arc<RootCertStore>>) -> ClientConfig {
     client_builder()
         .with_root_certificates(roots)
         .with_no_client_auth()

@@ -3,14 +3,11 @@
 
 use std::time::Duration;
 
+use aws_config::SdkConfig;
 use aws_config::retry::RetryConfig;
 use aws_config::timeout::TimeoutConfig;
-use aws_config::{BehaviorVersion, Region, SdkConfig};
-use aws_sdk_sqs::config::{Credentials, SharedCredentialsProvider, SharedHttpClient};
-use aws_smithy_http_client::Builder;
-use aws_smithy_http_client::tls::Provider;
-use aws_smithy_http_client::tls::rustls_provider::CryptoMode;
-use hookgate_aws::AwsHttpClient;
+use aws_sdk_sqs::config::{Credentials, SharedCredentialsProvider};
+use hookgate_aws::AwsSettings;
 use hookgate_net::proxy::Proxy;
 
 /// The timeout for establishing a connection.
@@ -58,30 +55,18 @@ impl ClientSettings<'_> {
             .operation_timeout(self.timeout)
             .connect_timeout(CONNECT)
             .build();
-        let mut loader = aws_config::defaults(BehaviorVersion::latest())
-            .http_client(http_client(self.timeout, proxy))
+        let settings = AwsSettings {
+            region: self.region.map(str::to_owned),
+            endpoint: self.endpoint.map(str::to_owned),
+            proxy,
+        };
+        let mut loader = hookgate_aws::loader(&settings, self.timeout)
             .retry_config(self.retry)
             .timeout_config(timeouts);
-        if let Some(region) = self.region {
-            loader = loader.region(Region::new(region.to_owned()));
-        }
-        if let Some(endpoint) = self.endpoint {
-            loader = loader.endpoint_url(endpoint);
-        }
         if let Some(key) = self.key {
             let of = Credentials::new(key.id, key.secret.as_str(), None, None, "worker.toml");
             loader = loader.credentials_provider(SharedCredentialsProvider::new(of));
         }
         loader.load().await
-    }
-}
-
-/// Creates an HTTP client with its own connections.
-pub fn http_client(timeout: Duration, proxy: Option<Proxy>) -> SharedHttpClient {
-    match proxy {
-        Some(_) => AwsHttpClient::client(timeout, None, proxy),
-        None => Builder::new()
-            .tls_provider(Provider::Rustls(CryptoMode::Ring))
-            .build_https(),
     }
 }
