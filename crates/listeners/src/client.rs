@@ -10,6 +10,7 @@ use bytes::Bytes;
 use hookgate_net::client::endpoint::{BufferedResponse, Endpoint, RequestError};
 use hookgate_process::admin::AdminToken;
 use http::{HeaderMap, Method, Request, StatusCode, request};
+use http_body_util::Full;
 
 /// Identifies one of a gateway's listeners in error messages and hints.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -150,6 +151,6 @@ pub async fn send_to(
     request: request::Builder,
     body: Bytes,
 ) -> Result<BufferedResponse, ClientError> {
-    let response = to.send(request, body).await;
+    let response = to.send(request, Full::new(body)).await;
     response.map_err(|error| ClientError::new(listener, to.addresses[0], error))
 }

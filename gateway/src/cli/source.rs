@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use hookgate_ingest::tenants::{Source, SourcePolicy, Tenants};
 use hookgate_net::address::connectable;
-use hookgate_net::client::endpoint::{Endpoint, UrlError};
+use hookgate_net::client::endpoint::Endpoint;
 use hookgate_plugin_host::{Sandbox, SandboxError, SourceSetup, WasmPlugin};
 use hookgate_process::clock::{SharedClock, SystemClock};
 use hookgate_providers::registry::Registry;

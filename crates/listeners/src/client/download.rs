@@ -37,7 +37,7 @@ impl Download {
         target: &str,
     ) -> Result<Self, ClientError> {
         let endpoint = Endpoint::from(address);
-        let response = endpoint.request(with_token(Request::get(target), token), Bytes::new());
+        let response = endpoint.request(with_token(Request::get(target), token), String::new());
         let response = runtime
             .block_on(async { timeout(SILENCE, response).await })
             .unwrap_or_else(|elapsed| Err(RequestError::Exchange(elapsed.into())))

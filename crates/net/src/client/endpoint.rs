@@ -1,24 +1,27 @@
 //! Sends the requests of both command lines. Unlike the pooled client, it opens one connection per request, to fixed
 //! addresses, and can start it with a PROXY header.
 
+use std::convert::Infallible;
 use std::error::Error;
 use std::net::{SocketAddr, ToSocketAddrs as _};
+use std::pin::Pin;
 use std::sync::Arc;
+use std::task::{Context, Poll};
 use std::{fmt, io};
 
-use bytes::Bytes;
+use futures_util::future::{BoxFuture, poll_fn};
 use http::header::HOST;
 use http::uri::Authority;
-use http::{HeaderMap, Request, Response, StatusCode, Uri, request};
-use http_body_util::{BodyExt as _, Full};
-use hyper::body::Incoming;
+use http::{HeaderMap, Response, StatusCode, Uri, request};
+use hyper::body::{Body, Bytes, Incoming};
 use hyper::client::conn::http1;
+use hyper_rustls::HttpsConnector;
 use hyper_util::rt::TokioIo;
-use rustls::ClientConfig;
-use rustls::pki_types::{CertificateDer, ServerName};
-use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
+use rustls::pki_types::CertificateDer;
+use rustls::{ClientConfig, RootCertStore};
+use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
-use tokio_rustls::TlsConnector;
+use tower_service::Service;
 
 use crate::tls::{self, verifier::CertificateVerifier};
 
@@ -127,13 +130,18 @@ impl Endpoint {
     pub async fn send(
         &self,
         request: request::Builder,
-        body: Bytes,
+        body: impl Body<Data = Bytes, Error = Infallible> + Send + 'static,
     ) -> Result<BufferedResponse, RequestError> {
-        let (head, body) = self.request(request, body).await?.into_parts();
+        let (head, mut body) = self.request(request, body).await?.into_parts();
+        let mut bytes = Vec::new();
+        while let Some(frame) = poll_fn(|context| Pin::new(&mut body).poll_frame(context)).await {
+            let frame = frame.map_err(BoxError::from)?;
+            bytes.extend_from_slice(&frame.into_data().unwrap_or_default());
+        }
         Ok(BufferedResponse {
             status: head.status,
             headers: head.headers,
-            body: body.collect().await.map_err(BoxError::from)?.to_bytes(),
+            body: bytes.into(),
         })
     }
 
@@ -141,26 +149,52 @@ impl Endpoint {
     pub async fn request(
         &self,
         request: request::Builder,
-        body: Bytes,
+        body: impl Body<Data = Bytes, Error = Infallible> + Send + 'static,
     ) -> Result<Response<Incoming>, RequestError> {
-        let stream = TcpStream::connect(&*self.addresses).await;
-        let mut stream = stream.map_err(RequestError::Connect)?;
-        let response = async {
-            let mut request = request.body(Full::new(body))?;
+        let response: BoxFuture<'_, Result<_, BoxError>> = Box::pin(async {
+            let mut request = request.body(body)?;
             // Keep an existing `Host` header, because some providers sign it.
             let authority = self.authority.as_str().parse()?;
             request.headers_mut().entry(HOST).or_insert(authority);
-            if self.proxy_protocol {
-                stream.write_all(LOCAL_HEADER).await?;
+            let unused = || tls::client_config(RootCertStore::empty()).into();
+            let mut connector =
+                HttpsConnector::from((self.clone(), self.tls.clone().unwrap_or_else(unused)));
+            let stream = connector.call(self.to_string().parse()?).await?;
+            let (mut sender, connection) = http1::handshake(stream).await?;
+            tokio::spawn(connection);
+            let response = sender.send_request(request);
+            // If the connection closes just as hyper queues the request, the request does not fail until the sender is dropped.
+            drop(sender);
+            Ok(response.await?)
+        });
+        response.await.map_err(|error| match error.downcast() {
+            Ok(error) => *error,
+            Err(error) => RequestError::Exchange(error),
+        })
+    }
+}
+
+/// Opens the TCP connection.
+impl Service<Uri> for Endpoint {
+    type Response = TokioIo<TcpStream>;
+    type Error = RequestError;
+    type Future = BoxFuture<'static, Result<Self::Response, RequestError>>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), RequestError>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, _: Uri) -> Self::Future {
+        let endpoint = self.clone();
+        Box::pin(async move {
+            let stream = TcpStream::connect(&*endpoint.addresses).await;
+            let mut stream = stream.map_err(RequestError::Connect)?;
+            if endpoint.proxy_protocol {
+                let written = stream.write_all(LOCAL_HEADER).await;
+                written.map_err(BoxError::from)?;
             }
-            let Some(tls) = &self.tls else {
-                return exchange(stream, request).await;
-            };
-            let name = ServerName::try_from(host(&self.authority).to_owned())?;
-            let stream = TlsConnector::from(Arc::clone(tls)).connect(name, stream);
-            exchange(stream.await?, request).await
-        };
-        Ok(Box::pin(response).await?)
+            Ok(TokioIo::new(stream))
+        })
     }
 }
 
@@ -186,16 +220,4 @@ impl fmt::Display for Endpoint {
         let scheme = if self.tls.is_some() { "https" } else { "http" };
         write!(f, "{scheme}://{}", self.authority)
     }
-}
-
-async fn exchange(
-    stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
-    request: Request<Full<Bytes>>,
-) -> Result<Response<Incoming>, BoxError> {
-    let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
-    tokio::spawn(connection);
-    let response = sender.send_request(request);
-    // If the connection closes just as hyper queues the request, the request does not fail until the sender is dropped.
-    drop(sender);
-    Ok(response.await?)
 }

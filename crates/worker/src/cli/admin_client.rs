@@ -10,6 +10,7 @@ use hookgate_net::client::endpoint::Endpoint;
 use hookgate_parking::file::layout::ADMIN_FILE;
 use http::header::AUTHORIZATION;
 use http::{Method, Request, StatusCode};
+use http_body_util::Full;
 use tokio::time::timeout;
 
 use super::source::WorkerLocator;
@@ -37,7 +38,8 @@ pub(super) async fn ask(
         request = request.header(AUTHORIZATION, token.authorization());
     }
     let request = request.header(COMMAND_HEADER, "1");
-    let error = match timeout(within, Endpoint::from(at).send(request, body.into())).await {
+    let body = Full::from(body);
+    let error = match timeout(within, Endpoint::from(at).send(request, body)).await {
         Ok(Ok(response)) => return Ok((response.status, response.body)),
         Ok(Err(error)) => error.to_string(),
         Err(_) => format!("timed out after {within:?}"),
