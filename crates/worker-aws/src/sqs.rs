@@ -16,7 +16,7 @@ use aws_sdk_sqs::types::{
 };
 use bytes::Bytes;
 use data_encoding::BASE64;
-use hookgate_aws::queue_region;
+use hookgate_aws::{CachingSigner, queue_region};
 use hookgate_delivery::broker::{BATCH, Broker, BrokerError, Pulled, Receipt};
 use hookgate_delivery::event::Event;
 use hookgate_delivery::outcome::chain;
@@ -97,7 +97,7 @@ impl QueueSettings {
                 config = config.use_fips(false).use_dual_stack(false);
             }
         }
-        config.build()
+        config.push_auth_scheme(CachingSigner::default()).build()
     }
 
     /// Returns whether the queue is at AWS and its endpoint is the one that [`Self::at`] derives from the URL.
