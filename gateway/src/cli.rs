@@ -40,6 +40,7 @@ mod worker;
 use std::io::Write;
 use std::path::PathBuf;
 
+use admin_client::exit_code;
 use api::ApiCommand as _;
 use clap::{CommandFactory as _, Parser, Subcommand};
 use hookgate_process::log::LogFormat;
@@ -202,7 +203,7 @@ pub fn run(command: Command, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
         Command::Migrate(command) => worker::migrate(&command, out, err),
         Command::Check(check) => check::run(&check, out),
         Command::Claims(command) => claims::run(&command, out, err),
-        Command::Dev(command) => dev::run(&command, out, err),
+        Command::Dev(command) => exit_code(dev::run(&command, out), err),
         Command::Events(command) => events::run(&command, out, err),
         Command::Health(command) => health::run(&command, out, err),
         Command::History(command) => history::run(&command, out, err),
@@ -211,9 +212,9 @@ pub fn run(command: Command, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
         Command::Rejects(command) => rejects::run(&command, out, err),
         Command::Send(command) => send::run(&command, out, err),
         Command::Listen(command) => listen::run(&command, out, err),
-        Command::Record(command) => record::run(&command, out, err),
+        Command::Record(command) => exit_code(record::run(&command, out), err).max(FAILED),
         Command::Replay(command) => replay::run(&command, out, err),
-        Command::Providers(command) => providers::run(&command, out, err),
+        Command::Providers(command) => exit_code(providers::run(&command, out), err),
         Command::Completions(command) => told(command.run(Cli::command(), out).map(|()| OK), err),
         Command::Man(command) => told(command.run(Cli::command(), out).map(|()| OK), err),
         Command::Plugin(command) => told(

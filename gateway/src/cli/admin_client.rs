@@ -75,6 +75,19 @@ pub(super) enum AdminClientError {
     Output(#[from] io::Error),
 }
 
+impl AdminClientError {
+    /// Wraps the error of a command that has its own error type.
+    pub(super) fn other(error: impl std::fmt::Display) -> Self {
+        Self::Absent(error.to_string())
+    }
+}
+
+impl From<hookgate_settings::Problems> for AdminClientError {
+    fn from(problems: hookgate_settings::Problems) -> Self {
+        Self::Config(problems)
+    }
+}
+
 impl AdminAddress {
     pub(super) fn resolve(&self) -> Result<AdminClient, AdminClientError> {
         let Some(address) = self.admin else {
@@ -96,14 +109,13 @@ impl AdminAddress {
         if self.admin.is_some() {
             return self.resolve();
         }
-        let (loaded, fetched) = running_config(&self.config).map_err(AdminClientError::Config)?;
+        let (loaded, fetched) = running_config(&self.config)?;
         self.configured(&loaded, fetched)
     }
 
     /// Returns a client with the configuration's token, for another process that runs the same configuration.
     pub(super) fn resolve_at(&self, address: SocketAddr) -> Result<AdminClient, AdminClientError> {
-        let (mut loaded, fetched) =
-            running_config(&self.config).map_err(AdminClientError::Config)?;
+        let (mut loaded, fetched) = running_config(&self.config)?;
         loaded.settings.admin_listen = address;
         self.configured(&loaded, fetched)
     }
@@ -115,7 +127,7 @@ impl AdminAddress {
         if self.admin.is_some() {
             return Ok(None);
         }
-        let (loaded, _) = running_config(&self.config).map_err(AdminClientError::Config)?;
+        let (loaded, _) = running_config(&self.config)?;
         Ok(Some(loaded.settings))
     }
 

@@ -1,19 +1,17 @@
 //! `hookgate check`: reports all problems in a configuration and in its plugins, secrets and backends.
 
 use std::io::Write;
-use std::path::PathBuf;
 
 use hookgate_service::CheckScope;
 use hookgate_settings::Role;
 
-use super::{CONFIG, OK};
+use super::{CONFIG, ConfigFile, OK};
 
 /// The arguments of `check`.
 #[derive(Debug, clap::Args)]
 pub struct CheckCommand {
-    /// The configuration: a file, s3://BUCKET/KEY, or env:NAME for an environment variable that contains its text
-    #[arg(long, value_name = "FILE", default_value = "hookgate.toml")]
-    config: PathBuf,
+    #[command(flatten)]
+    file: ConfigFile,
     /// Check the configuration for this role, without the secrets and backends of the other
     #[arg(long, value_enum, default_value_t)]
     role: Role,
@@ -31,7 +29,7 @@ pub(super) fn run(check: &CheckCommand, out: &mut dyn Write) -> u8 {
         true => CheckScope::Offline,
         false => CheckScope::Live,
     };
-    let mut problems = hookgate_service::check_role(&check.config, reach, check.role);
+    let mut problems = hookgate_service::check_role(&check.file.config, reach, check.role);
     problems.escalate();
     let _ = match check.json {
         true => writeln!(out, "{}", problems.to_json()),

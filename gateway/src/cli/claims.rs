@@ -24,13 +24,13 @@ use hookgate_service::backends::Backends;
 use hookgate_settings::aws_environment::AwsEnvironment;
 use hookgate_settings::{Problems, Settings};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use search::{ClaimSearch, SearchNeed};
 use serde::de::DeserializeOwned;
 use serde_json::json;
 use tokio::time::timeout;
 
-use super::admin_client::runtime;
-use super::{CONFIG, FAILED, OK, help};
-use search::{ClaimSearch, SearchNeed};
+use super::admin_client::{exit_code, runtime};
+use super::{FAILED, OK, help, told};
 
 /// Timeout for opening the claim store, and for each lookup. A scan of a remote store has only the timeouts of its calls.
 const AT_MOST: Duration = Duration::from_secs(10);
@@ -144,15 +144,8 @@ pub(super) fn run(command: &ClaimsCommand, out: &mut dyn Write, err: &mut dyn Wr
         ClaimsCommand::Forget(many) => execute(&many.events, &many.options, true, out, err),
     };
     match done {
-        Ok(code) => code,
-        Err(ClaimsError::Config(problems)) => {
-            let _ = writeln!(err, "{problems}");
-            CONFIG
-        }
-        Err(error) => {
-            let _ = writeln!(err, "error: {error}");
-            FAILED
-        }
+        Err(ClaimsError::Config(problems)) => exit_code(Err(problems.into()), err),
+        result => told(result, err),
     }
 }
 

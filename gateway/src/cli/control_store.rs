@@ -9,10 +9,7 @@ use super::admin_client::AdminClientError;
 
 /// Makes all processes continue with the store that is there now, or else with an empty one. Describes the changes.
 pub(super) fn accept_loss(loaded: &LoadedConfig) -> Result<Vec<String>, AdminClientError> {
-    let Some(location) = loaded
-        .control_location()
-        .map_err(AdminClientError::Config)?
-    else {
+    let Some(location) = loaded.control_location()? else {
         return Ok(Vec::new());
     };
     let expected = expected_control_store(loaded)?;

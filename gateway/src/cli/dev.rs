@@ -8,7 +8,8 @@ use hookgate_service::backends::{Backends, CreatedResource};
 use hookgate_settings::Settings;
 use hookgate_settings::aws_environment::AwsEnvironment;
 
-use super::{CONFIG, FAILED, OK, help};
+use super::admin_client::{AdminClientError, runtime};
+use super::help;
 
 /// The subcommands of `dev`.
 #[derive(Debug, Subcommand)]
@@ -22,23 +23,10 @@ pub enum DevCommand {
     },
 }
 
-/// Runs a `dev` subcommand and returns its exit code.
-pub(super) fn run(command: &DevCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
+/// Runs a `dev` subcommand.
+pub(super) fn run(command: &DevCommand, out: &mut dyn Write) -> Result<(), AdminClientError> {
     let DevCommand::CreateTables { config } = command;
-    let settings = match hookgate_settings::open(config) {
-        Ok(loaded) => loaded.settings,
-        Err(problems) => {
-            let _ = writeln!(err, "{problems}");
-            return CONFIG;
-        }
-    };
-    match create(&settings, out) {
-        Ok(()) => OK,
-        Err(error) => {
-            let _ = writeln!(err, "error: {error}");
-            FAILED
-        }
-    }
+    create(&hookgate_settings::open(config)?.settings, out).map_err(AdminClientError::other)
 }
 
 fn create(settings: &Settings, out: &mut dyn Write) -> Result<(), String> {
@@ -47,10 +35,7 @@ fn create(settings: &Settings, out: &mut dyn Write) -> Result<(), String> {
             hint: for AWS, use the Terraform configuration in infra/; for an emulator, set `aws.endpoint`"
             .into());
     }
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build();
-    let runtime = runtime.map_err(|error| error.to_string())?;
+    let runtime = runtime().map_err(|error| error.to_string())?;
     let secrets = AwsEnvironment::secrets_of(settings, settings.fixed_secrets());
     runtime.block_on(Backends::create(settings, &secrets, |created| {
         let _ = match created {

@@ -13,8 +13,8 @@ use http::StatusCode;
 use serde_json::Value;
 use tokio::time::timeout;
 
-use super::admin_client::{AdminAddress, AdminClient, AdminClientError};
-use super::{FAILED, OK};
+use super::FAILED;
+use super::admin_client::{AdminAddress, AdminClient, AdminClientError, exit_code, runtime};
 
 /// Timeout for the gateway's response. It is shorter than the default timeout of health checks (5 s in ECS).
 const AT_MOST: Duration = Duration::from_secs(3);
@@ -61,18 +61,11 @@ pub(super) fn run(command: &HealthCommand, out: &mut dyn Write, err: &mut dyn Wr
         true => is_live(&command.admin, out),
         false => ask(&command.admin).and_then(|answer| tell(&answer, command.json, out, err)),
     };
-    match result {
-        Ok(()) => OK,
-        // Use the same report format as `check` and `serve`.
-        Err(HealthError::Address(AdminClientError::Config(problems))) => {
-            let _ = writeln!(err, "{problems}");
-            FAILED
-        }
-        Err(error) => {
-            let _ = writeln!(err, "error: {error}");
-            FAILED
-        }
-    }
+    let result = result.map_err(|error| match error {
+        HealthError::Address(error) => error,
+        error => AdminClientError::other(error),
+    });
+    exit_code(result, err).min(FAILED)
 }
 
 /// The response from `/readyz`.
@@ -83,10 +76,7 @@ struct ReadinessReport {
 
 fn get(admin: &AdminAddress, path: &str) -> Result<(SocketAddr, StatusCode, Bytes), HealthError> {
     let AdminClient { address, token } = admin.resolve_for_health()?;
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()?;
-    let asked = runtime.block_on(async {
+    let asked = runtime()?.block_on(async {
         let asked = client::get_as(token.as_ref(), address, path);
         timeout(AT_MOST, asked).await
     });

@@ -90,7 +90,7 @@ impl ListenCommand {
         // With `--admin` no configuration is loaded, so the source's name cannot be validated.
         if let (Some(named), Some(loaded)) = (self.source.as_deref(), self.admin.configuration()?) {
             let known = source::meant(Some(named), &loaded.settings);
-            known.map_err(|error| AdminClientError::Absent(error.to_string()))?;
+            known.map_err(AdminClientError::other)?;
         }
         let to = self.to.as_deref().map(|url| {
             let parsed = Endpoint::of_url(url, None);

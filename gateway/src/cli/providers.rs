@@ -11,7 +11,7 @@ use hookgate_providers::registry::{Loader, PinnedDigests, Registry};
 use hookgate_settings::settings::PluginDirectory;
 use serde_json::{Value, json};
 
-use super::{CONFIG, FAILED, OK};
+use super::admin_client::AdminClientError;
 
 /// Maximum width to which a column is padded. A longer cell shifts the rest of its own row only.
 const WIDEST: usize = 75;
@@ -31,8 +31,8 @@ pub struct ProvidersCommand {
     json: bool,
 }
 
-/// Lists the providers and returns the exit code.
-pub(super) fn run(command: &ProvidersCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
+/// Lists the providers.
+pub(super) fn run(command: &ProvidersCommand, out: &mut dyn Write) -> Result<(), AdminClientError> {
     let default = Some(Path::new("hookgate.toml")).filter(|file| file.exists());
     let file = command.config.as_deref().or(default);
     let (directory, limits) = match file.filter(|_| command.plugins.is_none()) {
@@ -40,24 +40,12 @@ pub(super) fn run(command: &ProvidersCommand, out: &mut dyn Write, err: &mut dyn
             let directory = PluginDirectory::of(Path::new(""), command.plugins.as_deref());
             (directory, SandboxLimits::default())
         }
-        Some(file) => match hookgate_settings::open(file) {
-            Ok(loaded) => {
-                let settings = loaded.settings;
-                (settings.plugin_directory, settings.plugin)
-            }
-            Err(problems) => {
-                let _ = writeln!(err, "{problems}");
-                return CONFIG;
-            }
-        },
-    };
-    match list(&directory, limits, command.json, out) {
-        Ok(()) => OK,
-        Err(error) => {
-            let _ = writeln!(err, "error: {error}");
-            FAILED
+        Some(file) => {
+            let settings = hookgate_settings::open(file)?.settings;
+            (settings.plugin_directory, settings.plugin)
         }
-    }
+    };
+    list(&directory, limits, command.json, out).map_err(AdminClientError::other)
 }
 
 fn list(

@@ -18,7 +18,8 @@ use hookgate_settings::aws_environment::AwsEnvironment;
 use hookgate_settings::secret::SecretRef;
 use hookgate_settings::settings::QUEUE_LISTEN;
 
-use super::{CONFIG, ConfigFile, FAILED, OK, help};
+use super::admin_client::exit_code;
+use super::{CONFIG, ConfigFile, OK, help, told};
 
 /// The subcommands of `queue`.
 #[derive(Debug, Subcommand)]
@@ -64,10 +65,7 @@ pub(super) fn run(command: &QueueCommand, out: &mut dyn Write, err: &mut dyn Wri
     let settings =
         match hookgate_settings::read(&file.config, &AwsEnvironment::text_of(&file.config)) {
             Ok(loaded) => loaded.settings,
-            Err(problems) => {
-                let _ = writeln!(err, "{problems}");
-                return CONFIG;
-            }
+            Err(problems) => return exit_code(Err(problems.into()), err),
         };
     if settings.backend.queue_directory().is_none() {
         let _ = writeln!(
@@ -76,13 +74,8 @@ pub(super) fn run(command: &QueueCommand, out: &mut dyn Write, err: &mut dyn Wri
         );
         return CONFIG;
     }
-    match new_key(id.as_deref(), &file.config, &settings, out, err) {
-        Ok(()) => OK,
-        Err(error) => {
-            let _ = writeln!(err, "error: {error}");
-            FAILED
-        }
-    }
+    let result = new_key(id.as_deref(), &file.config, &settings, out, err);
+    told(result.map(|()| OK), err)
 }
 
 fn new_key(

@@ -14,9 +14,9 @@ use hookgate_net::address::connectable;
 use hookgate_plugin_tools::recordings::Recordings;
 use hookgate_settings::Settings;
 
-use super::admin_client::runtime;
+use super::ConfigFile;
+use super::admin_client::{AdminClientError, runtime};
 use super::source::{self, SourceError};
-use super::{CONFIG, ConfigFile, FAILED};
 
 /// The default port, which is also that of the management API.
 const PORT: u16 = 8082;
@@ -64,19 +64,10 @@ enum RecordError {
 }
 
 /// Records until the process is terminated. Returns only on failure.
-pub(super) fn run(record: &RecordCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
-    let settings = match hookgate_settings::open(&record.config.config) {
-        Ok(loaded) => loaded.settings,
-        Err(problems) => {
-            let _ = writeln!(err, "{problems}");
-            return CONFIG;
-        }
-    };
-    let runtime = runtime().map_err(RecordError::from);
-    if let Err(error) = runtime.and_then(|it| it.block_on(record.run(&settings, out))) {
-        let _ = writeln!(err, "error: {error}");
-    }
-    FAILED
+pub(super) fn run(record: &RecordCommand, out: &mut dyn Write) -> Result<(), AdminClientError> {
+    let settings = hookgate_settings::open(&record.config.config)?.settings;
+    let result = runtime()?.block_on(record.run(&settings, out));
+    result.map_err(AdminClientError::other)
 }
 
 impl RecordCommand {

@@ -119,7 +119,7 @@ fn run(
     let sender = UpdateSender(sender);
     let result = thread::scope(|scope| {
         let worker = scope.spawn(move || {
-            let (loaded, _) = running_config(&file.config).map_err(AdminClientError::Config)?;
+            let (loaded, _) = running_config(&file.config)?;
             sender.line(work(&loaded.settings, &sender)?.to_owned());
             Ok(())
         });

@@ -128,8 +128,7 @@ impl RouteTest {
     }
 
     fn run(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), AdminClientError> {
-        let loaded =
-            hookgate_settings::open(&self.within.file.config).map_err(AdminClientError::Config)?;
+        let loaded = hookgate_settings::open(&self.within.file.config)?;
         let fetched = self.fetched.as_ref().map(|path| {
             std::fs::read(path).map_err(|error| {
                 failed(format!(

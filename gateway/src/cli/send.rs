@@ -18,7 +18,7 @@ use hookgate_process::clock::{Clock, SystemClock};
 
 use super::admin_client::runtime;
 use super::source::{self, ConfiguredSources, SourceError};
-use super::{ConfigFile, FAILED, OK};
+use super::{ConfigFile, FAILED, OK, told};
 
 /// The arguments of `send`.
 #[derive(Debug, clap::Args)]
@@ -71,14 +71,8 @@ enum SendError {
 
 /// Sends the deliveries. Returns exit code 0 if every response had a 2xx status.
 pub(super) fn run(send: &SendCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
-    match send.run(out) {
-        Ok(true) => OK,
-        Ok(false) => FAILED,
-        Err(error) => {
-            let _ = writeln!(err, "error: {error}");
-            FAILED
-        }
-    }
+    let code = |is_accepted| if is_accepted { OK } else { FAILED };
+    told(send.run(out).map(code), err)
 }
 
 impl SendCommand {

@@ -54,7 +54,7 @@ fn accept_loss(
     config: &Path,
     out: &mut dyn Write,
 ) -> Result<(), AdminClientError> {
-    let (loaded, mut fetched) = running_config(config).map_err(AdminClientError::Config)?;
+    let (loaded, mut fetched) = running_config(config)?;
     let settings = &loaded.settings;
     let sections = &settings.worker.sections;
     fetched.fetch_secrets(settings, &sections.parking_references());
@@ -70,9 +70,7 @@ fn accept_loss(
             stores::accept_parking_loss(&pair)?
         }
         LostStore::Parking => {
-            let control = loaded
-                .control_location()
-                .map_err(AdminClientError::Config)?;
+            let control = loaded.control_location()?;
             stores::accept_parking_loss(&pair.with_control(settings, control))?
         }
         LostStore::Control => super::control_store::accept_loss(&loaded)?,

@@ -1,7 +1,7 @@
 //! `hookgate parked`, `hookgate destinations` and `hookgate migrate`: the worker's commands, for `hookgate.toml`.
 
 use std::io::Write;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use clap::{Args, Subcommand};
 use hookgate_history::HistorySettings;
@@ -17,24 +17,16 @@ use hookgate_worker::hosted::{AdminEndpoint, WorkerPlan};
 use super::admin_client::{self, running_config, running_history};
 use super::api::objects::{DESTINATIONS, ObjectCommand};
 use super::api::{self, ApiCommand as _, ApiOptions};
-use super::{CONFIG, FAILED, OK};
-
-/// The configuration argument of the worker's commands.
-#[derive(Debug, Args)]
-pub struct WorkerConfig {
-    /// The configuration: a file, s3://BUCKET/KEY, or env:NAME for an environment variable that contains its text
-    #[arg(long, value_name = "FILE", default_value = "hookgate.toml")]
-    config: PathBuf,
-}
+use super::{CONFIG, ConfigFile, FAILED, OK};
 
 /// The subcommands of `parked`.
 #[derive(Debug, Subcommand)]
 pub enum ParkedCommand {
     /// The subcommands that `hookgate-worker parked` has too
     #[command(flatten)]
-    Shared(commands::ParkedCommand<WorkerConfig>),
+    Shared(commands::ParkedCommand<ConfigFile>),
     /// Redeliver parked events, in order within each key, and wait for the result
-    Replay(commands::ReplayCommand<WorkerConfig>),
+    Replay(commands::ReplayCommand<ConfigFile>),
 }
 
 /// The subcommands of `destinations`.
@@ -48,7 +40,7 @@ pub enum DestinationsCommand {
         #[command(flatten)]
         options: ApiOptions,
         #[command(flatten)]
-        file: WorkerConfig,
+        file: ConfigFile,
     },
     /// The subcommands that all objects of the management API have
     #[command(flatten)]
@@ -69,7 +61,7 @@ pub struct NamedDestination {
     /// The destination's name, which is TENANT/NAME for a tenant's destination
     name: String,
     #[command(flatten)]
-    file: WorkerConfig,
+    file: ConfigFile,
 }
 
 /// The arguments of a command for one destination, which the management API may define.
@@ -85,7 +77,7 @@ pub struct DestinationAction {
 #[derive(Debug, Args)]
 pub struct MigrateCommand {
     #[command(flatten)]
-    file: WorkerConfig,
+    file: ConfigFile,
     #[command(flatten)]
     options: commands::MigrateOptions,
 }
@@ -107,7 +99,7 @@ fn expect_parking(loaded: &LoadedConfig, fetched: &AwsEnvironment) -> Result<(),
         .map_err(|error| (FAILED, format!("error: {error}")))
 }
 
-impl WorkerConfig {
+impl ConfigFile {
     fn running(&self) -> Result<(LoadedConfig, AwsEnvironment), CommandError> {
         running_config(&self.config).map_err(|problems| rejected(&problems))
     }
@@ -123,7 +115,7 @@ impl WorkerConfig {
     }
 }
 
-impl WorkerLocator for WorkerConfig {
+impl WorkerLocator for ConfigFile {
     fn parking(&self) -> Result<(ParkingSettings, Option<Proxy>), CommandError> {
         let (loaded, mut fetched) = self.running()?;
         let (settings, sections) = (&loaded.settings, &loaded.settings.worker.sections);

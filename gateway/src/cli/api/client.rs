@@ -97,7 +97,7 @@ impl ApiOptions {
         let (url, certificate) = if let Some(url) = self.url() {
             (url, None)
         } else {
-            let (loaded, mut fetched) = running_config(config).map_err(AdminClientError::Config)?;
+            let (loaded, mut fetched) = running_config(config)?;
             let api = loaded
                 .settings
                 .api
@@ -114,8 +114,7 @@ impl ApiOptions {
                 found = Some(token(reference, &fetched)?);
             }
             let certificate = loaded.settings.own_certificate(TlsListener::Api);
-            let certificate =
-                certificate.map_err(|error| AdminClientError::Absent(error.to_string()))?;
+            let certificate = certificate.map_err(AdminClientError::other)?;
             let scheme = if certificate.is_some() {
                 "https"
             } else {

@@ -137,8 +137,7 @@ impl ReplayCommand {
     /// Returns the tenant that owns a destination. Fails if the configuration has destinations, but not this one.
     /// Without any, they may be in a worker's own file.
     fn owner_of(&self, name: &str) -> Result<Option<String>, AdminClientError> {
-        let (loaded, mut fetched) =
-            running_config(&self.events.within.file.config).map_err(AdminClientError::Config)?;
+        let (loaded, mut fetched) = running_config(&self.events.within.file.config)?;
         let sections = &loaded.settings.worker.sections;
         let names = sections.destination_names();
         if let Some(((tenant, own), api)) = name.split_once('/').zip(loaded.settings.api.as_ref())
