@@ -72,21 +72,31 @@ async fn rig_on<B: Backend>(
             .collect::<Tenants>(),
     ));
     let gateway = Arc::new(gateway);
-    let listener = listen("127.0.0.1:0".parse().unwrap(), "server.listen")
-        .await
-        .unwrap();
-    let address = listener.local_addr().unwrap();
-    let ingress = Arc::new(Ingress::new(Arc::clone(&gateway), limits.clone()));
-    let (stop, stopped) = oneshot::channel::<()>();
-    tokio::spawn(serve(listener, tls, ingress, limits, telemetry, async {
-        let _ = stopped.await;
-    }));
+    let ingress = Ingress::new(Arc::clone(&gateway), limits.clone());
+    let (address, stop) = start(ingress, tls, limits, telemetry).await;
     TestServer {
         address,
         gateway,
         plugin,
         _stop: stop,
     }
+}
+
+/// Serves on a free port until the returned sender is dropped.
+async fn start(
+    handler: impl RequestHandler,
+    tls: Option<ListenerTls>,
+    limits: ConnectionLimits,
+    telemetry: Arc<Telemetry>,
+) -> (SocketAddr, oneshot::Sender<()>) {
+    let any_port = "127.0.0.1:0".parse().unwrap();
+    let listener = listen(any_port, "server.listen").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    let (stop, stopped) = oneshot::channel::<()>();
+    let stopped = async { stopped.await.unwrap_or_default() };
+    let handler = Arc::new(handler);
+    tokio::spawn(serve(listener, tls, handler, limits, telemetry, stopped));
+    (address, stop)
 }
 
 fn unordered() -> (SourcePolicy, IdentityRules) {
@@ -420,15 +430,8 @@ fn certificate(directory: &std::path::Path) -> (PemFiles, rustls::ClientConfig) 
     };
     std::fs::write(&files.certificate, made.cert.pem()).unwrap();
     std::fs::write(&files.key, made.signing_key.serialize_pem()).unwrap();
-    let mut roots = rustls::RootCertStore::empty();
-    roots.add(made.cert.der().clone()).unwrap();
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let client = rustls::ClientConfig::builder_with_provider(provider)
-        .with_safe_default_protocol_versions()
-        .unwrap()
-        .with_root_certificates(roots)
-        .with_no_client_auth();
-    (files, client)
+    let roots = hookgate_net::tls::roots([made.cert.der().clone()]);
+    (files, hookgate_net::tls::client_config(roots))
 }
 
 #[tokio::test]

@@ -33,23 +33,9 @@ async fn operators(access: AdminAccess) -> Operators {
     };
     let claimed = rig.gateway.backend.store.claim(&request).await.unwrap();
     assert!(matches!(claimed, ClaimResult::Owner(_)));
-    let listener = listen("127.0.0.1:0".parse().unwrap(), "admin.listen")
-        .await
-        .unwrap();
-    let address = listener.local_addr().unwrap();
     let admin = AdminHandler::new(Arc::clone(&rig.gateway), Arc::default(), access);
-    let (stop, stopped) = oneshot::channel::<()>();
     let telemetry = Arc::clone(&rig.gateway.telemetry);
-    tokio::spawn(serve(
-        listener,
-        None,
-        Arc::new(admin),
-        limits(),
-        telemetry,
-        async {
-            let _ = stopped.await;
-        },
-    ));
+    let (address, stop) = start(admin, None, limits(), telemetry).await;
     Operators {
         address,
         rig,

@@ -3,9 +3,17 @@
 use hookgate_delivery::parking::ParkingError;
 use hookgate_net::proxy::Proxy;
 use hookgate_parking::any::{AnyParking, ParkingSettings};
-use hookgate_parking::identity::{CONTROL, ParkingIdentity};
+use hookgate_parking::identity::CONTROL;
 
 use super::ParkingHandle;
+
+impl std::ops::Deref for ParkingHandle {
+    type Target = AnyParking;
+
+    fn deref(&self) -> &AnyParking {
+        &self.0
+    }
+}
 
 impl ParkingHandle {
     /// Opens any store without creating it. A file cannot be opened while its worker runs.
@@ -26,31 +34,6 @@ impl ParkingHandle {
     ) -> Result<T, ParkingError> {
         let read = async |store: AnyParking| read(&Self(store.into(), None)).await;
         AnyParking::inspect(settings, aws_proxy, read).await
-    }
-
-    /// Reads the store's identity, which is empty if its table or schema does not exist.
-    pub async fn identity(&self) -> Result<ParkingIdentity, ParkingError> {
-        self.0.identity().await
-    }
-
-    /// Returns the store's id, which becomes `known` or else a new one if the store has none.
-    pub async fn assign_id(&self, known: Option<String>) -> Result<String, ParkingError> {
-        self.0.assign_id(known).await
-    }
-
-    /// Records the id of an embedded queue unless the store has one, and returns the recorded id.
-    pub async fn adopt_queue(&self, id: &str) -> Result<String, ParkingError> {
-        self.0.adopt_queue(id).await
-    }
-
-    /// Replaces the recorded id of the embedded queue.
-    pub async fn set_queue(&self, id: &str) -> Result<(), ParkingError> {
-        self.0.set_queue(id).await
-    }
-
-    /// Sets [`ParkingIdentity::generation`] and [`ParkingIdentity::sequence`].
-    pub async fn set_generation(&self, generation: u64, sequence: u64) -> Result<(), ParkingError> {
-        self.0.set_generation(generation, sequence).await
     }
 
     /// Returns the highest sequence number that a queue gave to a stored event, or `None` without events. This reads all keys.
