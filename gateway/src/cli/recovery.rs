@@ -12,7 +12,7 @@ use hookgate_recovery::{RecoveryError, RecoveryOutput};
 use hookgate_settings::Settings;
 
 use super::ConfigFile;
-use super::admin_client::{AdminClientError, exit_code, running_config};
+use super::admin_client::{exit_code, running_config};
 use super::backup::{PROGRESS, size};
 
 pub(super) const RESTORE_HELP: &str = "\
