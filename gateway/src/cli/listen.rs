@@ -7,8 +7,9 @@ use std::io::Write;
 use std::time::Duration;
 
 use hookgate_listeners::admin::OBJECTS_PATH;
-use hookgate_listeners::client::{self, ClientError, Endpoint, UrlError};
+use hookgate_listeners::client::{self, ClientError};
 use hookgate_message::{Message, Received, escape};
+use hookgate_net::client::endpoint::{Endpoint, UrlError};
 use hookgate_net::forward::{Forwarding, RequestMode};
 use hookgate_process::clock::{Clock as _, SystemClock};
 use http::uri::PathAndQuery;
@@ -89,7 +90,7 @@ impl ListenCommand {
         // With `--admin` no configuration is loaded, so the source's name cannot be validated.
         if let (Some(named), Some(loaded)) = (self.source.as_deref(), self.admin.configuration()?) {
             let known = source::meant(Some(named), &loaded.settings);
-            known.map_err(|error| AdminClientError::Absent(error.to_string()))?;
+            known.map_err(AdminClientError::other)?;
         }
         let to = self.to.as_deref().map(|url| {
             let parsed = Endpoint::of_url(url, None);

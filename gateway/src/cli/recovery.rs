@@ -12,7 +12,7 @@ use hookgate_recovery::{RecoveryError, RecoveryOutput};
 use hookgate_settings::Settings;
 
 use super::ConfigFile;
-use super::admin_client::{AdminClientError, exit_code, running_config};
+use super::admin_client::{exit_code, running_config};
 use super::backup::{PROGRESS, size};
 
 pub(super) const RESTORE_HELP: &str = "\
@@ -119,7 +119,7 @@ fn run(
     let sender = UpdateSender(sender);
     let result = thread::scope(|scope| {
         let worker = scope.spawn(move || {
-            let (loaded, _) = running_config(&file.config).map_err(AdminClientError::Config)?;
+            let (loaded, _) = running_config(&file.config)?;
             sender.line(work(&loaded.settings, &sender)?.to_owned());
             Ok(())
         });

@@ -10,14 +10,15 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use hookgate_listeners::client::{self, BufferedResponse, ClientError, Endpoint};
+use hookgate_listeners::client::{self, ClientError};
 use hookgate_message::escape;
+use hookgate_net::client::endpoint::{BufferedResponse, Endpoint};
 use hookgate_plugin_host::sample::{self, SampleError, SampleRequest, SampleValues};
 use hookgate_process::clock::{Clock, SystemClock};
 
 use super::admin_client::runtime;
 use super::source::{self, ConfiguredSources, SourceError};
-use super::{ConfigFile, FAILED, OK};
+use super::{ConfigFile, FAILED, OK, told};
 
 /// The arguments of `send`.
 #[derive(Debug, clap::Args)]
@@ -70,14 +71,8 @@ enum SendError {
 
 /// Sends the deliveries. Returns exit code 0 if every response had a 2xx status.
 pub(super) fn run(send: &SendCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
-    match send.run(out) {
-        Ok(true) => OK,
-        Ok(false) => FAILED,
-        Err(error) => {
-            let _ = writeln!(err, "error: {error}");
-            FAILED
-        }
-    }
+    let code = |is_accepted| if is_accepted { OK } else { FAILED };
+    told(send.run(out).map(code), err)
 }
 
 impl SendCommand {
