@@ -169,14 +169,14 @@ if f"default_idle_seconds = {idle}\n" not in text("infra/modules/configuration/i
 
 # Keys of worker.toml, from the structs that it is read into.
 def keys_of(struct, file):
-    body = re.search(rf"struct {struct} \{{\n(.*?)^\}}", text(file) + text("crates/worker/src/config/file/destination.rs"), re.M | re.S).group(1)
-    pairs = re.findall(r'(?:rename = "(\w+)"\)\]\n\s*)?pub(?:\([\w: ]+\))? (\w+):', body)
-    return {renamed or name for renamed, name in pairs}
+    schema = "".join(text(f"crates/schema/src/{name}.rs") for name in ["destination", "merge", "route"])
+    body = re.search(rf"struct {struct} \{{\n(.*?)^ *\}}", text(file) + schema, re.M | re.S).group(1)
+    return set(re.findall(r"pub (?:r#)?(\w+):", body))
 
 
 # `max_backlog` needs `[parking]` in the gateway's configuration, which the module does not write.
 for variable in ["limits", "tenant_limits"]:
-    odd = fields(variable, variables) ^ (keys_of("Limits", "crates/settings/src/limits.rs") - {"max_backlog"})
+    odd = fields(variable, variables) ^ (keys_of("LimitsTable", "crates/schema/src/limits.rs") - {"max_backlog"})
     if odd:
         problems.append(f"modules/configuration: the keys of `{variable}` are not those of the code: {sorted(odd)}")
 

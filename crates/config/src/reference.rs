@@ -1,7 +1,7 @@
 //! Generates a configuration reference in Markdown from the doc comments of the structs that a file is parsed into.
 //!
 //! Doc comments are not available at run time, so this reads the source text. It expects plain structs with `pub` fields,
-//! one to a line. Only tests call it.
+//! one to a line, which may end with ` = DEFAULT`. Only tests call it.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -45,7 +45,6 @@ pub fn sections(source: &str) -> BTreeMap<String, Section> {
         let (documentation, renamed) = (std::mem::take(&mut comment).join(" "), renamed.take());
         let field = line
             .strip_prefix("pub ")
-            .or(line.strip_prefix("pub(in crate::config) "))
             .and_then(|field| field.strip_suffix(',')?.split_once(": "));
         if let Some((_, name)) = line
             .strip_suffix(" {")
@@ -59,11 +58,12 @@ pub fn sections(source: &str) -> BTreeMap<String, Section> {
                 },
             ));
         } else if let (Some((_, section)), Some((name, rust_type))) = (&mut current, field) {
+            let rust_type = rust_type.split(" = ").next().unwrap_or_default();
             let inner = rust_type
                 .strip_prefix("Option<")
                 .and_then(|inner| inner.strip_suffix('>'));
             section.keys.push(Key {
-                name: renamed.unwrap_or(name).into(),
+                name: renamed.unwrap_or(name.trim_start_matches("r#")).into(),
                 rust_type: inner.unwrap_or(rust_type).into(),
                 documentation,
             });

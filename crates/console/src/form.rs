@@ -2,6 +2,7 @@
 //!
 //! A form changes only the settings whose inputs the visitor has changed, so it keeps whatever else the API has set.
 
+use hookgate_schema::api::Kind;
 use serde_json::{Map, Value, json};
 
 use crate::client::{Problem, Result};
@@ -35,6 +36,26 @@ pub(crate) enum InputKind {
     Secret(SecretInput),
     /// A file to upload, which is not a setting.
     File,
+}
+
+impl From<Kind> for InputKind {
+    fn from(kind: Kind) -> Self {
+        match kind {
+            Kind::Text => Self::Text,
+            Kind::Number => Self::Number,
+            Kind::NumberOrText => Self::Rate,
+            Kind::Boolean => Self::Switch,
+            Kind::Secret | Kind::List(Kind::Secret) => Self::Secret(SecretInput {
+                is_list: matches!(kind, Kind::List(_)),
+                ..SecretInput::default()
+            }),
+            Kind::List(Kind::NumberOrText) => Self::Statuses,
+            Kind::List(_) => Self::List,
+            Kind::Map(Kind::Secret) => Self::SecretHeaders,
+            Kind::Map(_) => Self::Headers,
+            Kind::Object | Kind::Table(_) => Self::Json,
+        }
+    }
 }
 
 #[derive(Clone, Copy, Default)]

@@ -18,7 +18,7 @@
 //! | `form` | The inputs of a form, and how their values change an object's settings |
 //! | `visit`, `fields` | One request: its visitor and tenant, and its query, form or upload |
 //! | `session` | The session cookie, and the protection against cross-site requests |
-//! | `client`, `model` | Calls to the API, and the parts of its responses that pages use |
+//! | `client`, `model` | Calls to the API, and the envelopes of its responses |
 
 mod client;
 mod fields;

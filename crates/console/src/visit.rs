@@ -1,14 +1,13 @@
 //! One request of a visitor who has signed in, and the URLs that its page refers to.
 
 use axum::http::{Method, StatusCode};
-use hookgate_control::{Actor, Role};
+use hookgate_control::{Actor, ManagedBy, Role, Tenant};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::client::{ApiCall, ApiClient, Problem, Result};
 use crate::fields::Fields;
-use crate::model::Tenant;
 
 pub(crate) struct Visit {
     pub client: ApiClient,
@@ -88,7 +87,7 @@ impl Visit {
             && self
                 .get::<Tenant>("")
                 .await
-                .is_ok_and(|tenant| tenant.managed_by == "api")
+                .is_ok_and(|tenant| tenant.managed_by == ManagedBy::Api)
     }
 
     pub fn is_admin(&self) -> bool {

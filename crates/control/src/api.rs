@@ -18,7 +18,7 @@ mod schema;
 mod scoped;
 mod sign_in;
 mod state;
-mod status;
+pub(crate) mod status;
 mod tenants;
 mod throttle;
 
@@ -30,7 +30,10 @@ use axum::extract::Request;
 use axum::http::{HeaderValue, Response, StatusCode, header};
 use axum::routing::get;
 use axum::{BoxError, Router, middleware};
+use guard::Caller;
 use hookgate_process::clock::SharedClock;
+pub use sign_in::SignIn;
+use state::ApiState;
 use tower_service::Service as _;
 use utoipa_axum::router::OpenApiRouter;
 
@@ -40,9 +43,6 @@ use crate::follower::Follower;
 use crate::host::Host;
 use crate::metrics::ControlMetrics;
 use crate::problem::ApiError;
-use guard::Caller;
-pub use sign_in::SignIn;
-use state::ApiState;
 
 /// The body of a response.
 pub type ApiBody = Body;

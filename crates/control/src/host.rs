@@ -9,17 +9,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::HeaderName;
+use delivery::DeliveryHost;
 use hookgate_config::problem::Problem;
 use hookgate_sql::Location;
 use ipnet::IpNet;
-use serde::Serialize;
+use plugins::PluginHost;
+use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::keys::{Keyring, TokenDigest};
 use crate::model::document::{TenantConfig, TenantDocument};
 use crate::model::state::TenantState;
-use delivery::DeliveryHost;
-use plugins::PluginHost;
 
 /// The settings that a reload can change.
 pub struct ControlSettings {
@@ -103,7 +103,7 @@ pub trait Host: PluginHost + DeliveryHost + Send + Sync + 'static {
 }
 
 /// A provider of webhooks, with everything that a form for its sources needs.
-#[derive(Debug, Clone, Default, Serialize, ToSchema)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
 pub struct Provider {
     /// The value for a source's `plugin`.
     pub name: String,
@@ -126,12 +126,12 @@ pub struct Provider {
 }
 
 /// A secret of a provider.
-#[derive(Debug, Clone, Serialize, ToSchema)]
+#[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
 pub struct ProviderSecret {
     /// The name in a source's `secrets`.
     pub name: String,
     /// `mac`, `token` or `public-key`.
-    pub kind: &'static str,
+    pub kind: String,
     /// Whether every source needs it.
     pub required: bool,
     /// Where to find the secret at the provider.
@@ -139,7 +139,7 @@ pub struct ProviderSecret {
 }
 
 /// An option of a provider's plugin.
-#[derive(Debug, Clone, Serialize, ToSchema)]
+#[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
 pub struct ProviderOption {
     /// The name in a source's `options`.
     pub name: String,

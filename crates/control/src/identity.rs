@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use hookgate_process::clock::SharedClock;
+use hookgate_schema::api::Timestamp;
 use hookgate_sql::Location;
 use tokio::sync::watch;
 
@@ -16,7 +17,6 @@ use crate::error::{ControlError, ControlLoss, Result};
 use crate::store::audit::AuditRecord;
 use crate::store::identity::{ControlId, StoreHeader};
 use crate::store::{ControlStore, move_aside};
-use crate::time::Timestamp;
 
 /// The records that other stores have of the control store.
 #[derive(Debug, Clone, Default)]

@@ -18,7 +18,7 @@
 //! | `follower` | Keeps this process up to date with the store |
 //! | `identity` | Recognizes a missing, emptied or foreign store |
 //! | `store` | The tables, in SQLite or PostgreSQL |
-//! | `model` | The settings of a tenant, as clients send them and as they are stored |
+//! | `model` | A tenant's stored document. `hookgate-schema` declares the settings in it |
 //! | `host` | The interface to the program that runs the tenants, their plugins and their deliveries |
 //! | `keys`, `time`, `metrics`, `error`, `problem` | Encryption, timestamps, metrics, and errors for operators and for clients |
 
@@ -41,9 +41,11 @@ mod tests;
 mod time;
 
 pub use access::{Actor, Role};
+pub use api::status::Backlog;
 pub use api::{Api, ApiBody, SignIn, WARNINGS_HEADER, openapi};
 pub use error::{ControlError, ControlLoss};
 pub use follower::{Deletion, Follower};
+pub use hookgate_schema::api::Timestamp;
 pub use hookgate_sql::Location;
 pub use host::delivery::{
     DeliveryError, DeliveryHost, DestinationStatus, ParkedAction, ParkedEvent, ParkedKey,
@@ -62,8 +64,16 @@ pub use keys::{EncryptionKey, Keyring, TokenDigest};
 pub use metrics::ControlMetrics;
 pub use model::document::{TenantConfig, TenantDocument};
 pub use model::state::TenantState;
+pub use operations::activity::{Activity, ActivityCounts, Health, LatestResults};
+pub use operations::call::ManagedBy;
+pub use operations::events::{
+    Event, EventFilter, EventState, Gap, RejectedDelivery, StoredRequest, Timeline, TimelineEntry,
+};
+pub use operations::plugins::Plugin;
+pub use operations::replays::{Replay, ReplayFailure, ReplayPreview};
+pub use operations::routing::{RoutingSettings, TenantRouting};
 pub use operations::sessions::Session;
+pub use operations::tenants::Tenant;
 pub use problem::{Finding, ProblemDetails};
 pub use store::plugins::PluginVersion;
 pub use store::{ControlStore, back_up};
-pub use time::Timestamp;

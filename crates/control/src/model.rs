@@ -1,37 +1,11 @@
-//! The settings of a tenant. Fields have the names and meanings of the keys in `hookgate.toml`, and all are optional here,
-//! because the host decides which are required.
+//! A tenant's document and state, and operations on the JSON of its settings.
 
-pub(crate) mod destination;
 pub(crate) mod document;
-pub(crate) mod limits;
-pub(crate) mod route;
-pub(crate) mod secret;
-pub(crate) mod source;
 pub(crate) mod state;
 
+use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use utoipa::ToSchema;
-
-/// A whole number, or a string. A number with a fraction is converted to a string.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(
-    untagged,
-    expecting = "the value must be a non-negative number or a string"
-)]
-pub(crate) enum NumberOrText {
-    Number(u32),
-    Text(#[serde(deserialize_with = "text_or_fraction")] String),
-}
-
-/// A fraction is stored as a string, because the previous release could not load it as a number.
-fn text_or_fraction<'de, D: serde::Deserializer<'de>>(from: D) -> Result<String, D::Error> {
-    match Value::deserialize(from)? {
-        Value::Number(number) if number.is_f64() => Ok(number.to_string()),
-        other => String::deserialize(other).map_err(serde::de::Error::custom),
-    }
-}
 
 /// Converts a value to JSON, without the fields that are not set.
 pub(crate) fn to_json(value: &impl Serialize) -> Value {
@@ -77,17 +51,4 @@ pub(crate) fn changed_fields(before: &impl Serialize, after: &impl Serialize) ->
     names.sort_unstable();
     names.dedup();
     names
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_fraction_is_stored_as_a_string() {
-        let read = |json| serde_json::from_str::<NumberOrText>(json).ok();
-        assert_eq!(read("0.5"), Some(NumberOrText::Text("0.5".into())));
-        assert_eq!(read("2"), Some(NumberOrText::Number(2)));
-        assert_eq!(read("true"), None);
-    }
 }

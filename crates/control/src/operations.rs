@@ -23,6 +23,7 @@ use std::time::Duration;
 
 use hookgate_history::{HistoryError, HistoryStore};
 use hookgate_process::clock::{SharedClock, millis};
+use hookgate_schema::api::Timestamp;
 
 use crate::access::Actor;
 use crate::error::Result;
@@ -31,7 +32,6 @@ use crate::identity::ControlGuard;
 use crate::problem::{ApiError, ApiResult};
 use crate::store::ControlStore;
 use crate::store::audit::AuditRecord;
-use crate::time::Timestamp;
 
 pub(crate) struct Control {
     pub host: Arc<dyn Host>,

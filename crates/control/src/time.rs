@@ -1,52 +1,14 @@
 //! Times, durations and rates, as the API writes and reads them.
 
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 use hookgate_config::problem::{KeyPath, Problem};
 use hookgate_config::units::{EventRate, Moment, parse_duration, unit_warning};
 use hookgate_process::clock::millis;
-use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
-use serde_json::Value;
-use utoipa::ToSchema;
+use hookgate_schema::api::{Timestamp, typed_text};
+use serde::{Deserialize, Deserializer, Serialize, de};
 
 use crate::finding::Finding;
-
-/// A time as in RFC 3339. Responses use UTC. A request may also have an offset, only a date, or Unix time.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ToSchema)]
-#[schema(value_type = String, format = DateTime)]
-pub struct Timestamp(pub u64);
-
-impl Timestamp {
-    /// Converts a column, in which 0 stands for a missing time.
-    pub(crate) fn optional(millis: u64) -> Option<Self> {
-        (millis != 0).then_some(Self(millis))
-    }
-}
-
-impl Serialize for Timestamp {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_str(&humantime::format_rfc3339_millis(
-            UNIX_EPOCH + Duration::from_millis(self.0.min(Moment::LAST)),
-        ))
-    }
-}
-
-impl<'de> Deserialize<'de> for Timestamp {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        let time = Moment::parse_absolute(&typed_text(from)?);
-        time.map(|time| Self(time.millis)).ok_or_else(|| {
-            de::Error::custom("the value must be a time, such as \"2026-01-31T12:00:00Z\"")
-        })
-    }
-}
-
-/// Reads a string, or another value as its JSON text.
-fn typed_text<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
-    Ok(match Value::deserialize(from)? {
-        Value::String(text) => text,
-        other => other.to_string(),
-    })
-}
 
 /// One end of the period of a search.
 #[derive(Serialize)]

@@ -46,6 +46,16 @@ pub struct Declaration {
     pub notify_after: Option<Duration>,
 }
 
+/// Copies the settings that the engine applies as they are.
+impl From<&hookgate_schema::Destination> for Declaration {
+    fn from(settings: &hookgate_schema::Destination) -> Self {
+        Self {
+            notify_after: settings.notify_after,
+            ..Self::default()
+        }
+    }
+}
+
 /// A destination that is in use.
 pub struct ActiveDestination<D> {
     /// The client and its circuit breaker.

@@ -15,16 +15,17 @@ use hookgate_backend::delivery::signatures::KeptSignatures;
 use hookgate_backend::delivery::{EventPart, Name, Ordering};
 use hookgate_plugin_host::ordering::KeyLocator;
 use hookgate_plugin_host::{Plugin, SourceSetup};
+pub use hookgate_schema::{
+    ClaimOutage, InFlightPolicy, NoEventId, OverloadPolicy, RepeatPolicy, SameIdPolicy,
+};
 use hookgate_telemetry::SourceMetrics;
 use hookgate_tls::ClientCertificateRule;
 use http::HeaderName;
-use rpds::HashTrieMapSync;
-use serde::Deserialize;
-
-use crate::sender::AddressRanges;
-
 pub use quota::{RateLimit, TenantLimits, TenantQuota};
 pub use rejections::RejectionRate;
+use rpds::HashTrieMapSync;
+
+use crate::sender::AddressRanges;
 
 /// All sources, indexed by tenant name and source name.
 #[derive(Default)]
@@ -334,73 +335,4 @@ pub struct SourceHistory {
     pub is_metadata_only: bool,
     /// The JSON pointers by whose values events can be found.
     pub fields: Vec<String>,
-}
-
-/// How to handle an authenticated event while the claim store is unreachable.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum ClaimOutage {
-    /// Respond with 503, so that the provider retries.
-    #[default]
-    Reject,
-    /// Send the event without a claim, flagged as a possible duplicate, and settle it when the store has recovered.
-    Forward,
-}
-
-/// How to handle an authenticated event that cannot be queued now.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum OverloadPolicy {
-    /// Ask the provider to retry.
-    Reject,
-    /// Write the event to the payload store, and queue it later.
-    Spill,
-}
-
-/// How to handle an authenticated event that has no id.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum NoEventId {
-    /// Identify the event by the digest of its content.
-    Hash,
-    /// Reject the delivery, because the provider is expected to send an id.
-    Reject,
-}
-
-/// Whether an event is identified by its id alone, or also by its content.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
-pub enum SameIdPolicy {
-    /// The id is the event key. A later delivery with the same id and different content is another event, and is sent
-    /// under a key that is derived from both.
-    #[default]
-    #[serde(skip_deserializing)]
-    Compared,
-    /// Every event key is derived from both the id and the content.
-    #[serde(rename = "distinct")]
-    Distinct,
-    /// The id alone identifies the event. A delivery with the same id is a duplicate even if its content differs.
-    #[serde(rename = "duplicate")]
-    Alone,
-}
-
-/// How to handle a delivery that is identical to an earlier one.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum RepeatPolicy {
-    /// Treat the delivery as a duplicate.
-    #[default]
-    Duplicate,
-    /// Treat every delivery as a new event. This is for providers that send the same "something changed" notification
-    /// for each change.
-    Deliver,
-}
-
-/// The action to take if another owner still holds the claim after a delivery has waited for it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum InFlightPolicy {
-    /// Ask the provider to retry later.
-    Wait,
-    /// Take over the claim, because the provider cannot be relied on to retry.
-    TakeOver,
 }

@@ -5,13 +5,12 @@ pub mod headers;
 mod target;
 
 use std::borrow::Cow;
-use std::str::FromStr;
 
 use hookgate_message::{Received, attribute, header};
+pub use hookgate_schema::RequestMode;
 use http::header::USER_AGENT;
 use http::uri::PathAndQuery;
 use http::{HeaderMap, HeaderName, HeaderValue, Method};
-use serde::Deserialize;
 
 /// The `User-Agent` of requests to applications.
 pub const AGENT: HeaderValue =
@@ -19,29 +18,6 @@ pub const AGENT: HeaderValue =
 
 /// The header that holds the provider's `Content-Type` if [`Forwarding::wrap_cloudevents`] has replaced it.
 const ORIGINAL_CONTENT_TYPE: HeaderName = HeaderName::from_static("ce-hookgatecontenttype");
-
-/// Selects the method and target of a request.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum RequestMode {
-    /// A POST to the destination's URL. Headers hold the provider's method, path and query.
-    #[default]
-    Post,
-    /// The provider's method, with its path and query appended to the destination's URL.
-    Original,
-}
-
-impl FromStr for RequestMode {
-    type Err = &'static str;
-
-    fn from_str(text: &str) -> Result<Self, Self::Err> {
-        match text {
-            "post" => Ok(Self::Post),
-            "original" => Ok(Self::Original),
-            _ => Err("expected `post` or `original`"),
-        }
-    }
-}
 
 /// The reason why the provider's request cannot be repeated. The messages do not quote the request.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]

@@ -7,15 +7,15 @@ mod facts;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+pub use facts::{ChallengeSpec, FactError, MAX_CHALLENGE};
+pub use hookgate_schema::SignedBody;
 use http::HeaderName;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 
 use super::grammar::Grammar;
 use crate::crypto::{KeyForm, Keyring, PublicAlgorithm};
 use crate::delivery::EventPart;
 use crate::keys::{CertificateSpec, HostPattern};
-
-pub use facts::{ChallengeSpec, FactError, MAX_CHALLENGE};
 
 /// A plugin's manifest.
 #[derive(Debug, Clone, Deserialize)]
@@ -182,17 +182,6 @@ pub enum SignedTime {
     Attempt,
     /// The time of the event. Retries keep the original timestamp.
     Event,
-}
-
-/// The form of a compressed body (one with a `Content-Encoding`) that the signature covers.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub enum SignedBody {
-    /// The compressed bytes, as sent.
-    #[default]
-    Wire,
-    /// The decompressed bytes.
-    Decoded,
 }
 
 /// What a secret is used for.

@@ -12,9 +12,9 @@ use hookgate_control::{
 };
 use hookgate_net::address::is_local_host;
 use hookgate_process::admin::AdminToken;
+use hookgate_schema::LimitsTable;
 use serde::Deserialize;
 
-use super::limits::Limits;
 use super::problem::{KeyPath, Problem, Problems};
 use super::secret::{Environment, SecretRef, SecretRefs};
 use super::sso::Sso;
@@ -99,7 +99,7 @@ pub struct ApiSettings {
     pub(super) allows_destinations: bool,
     pub(super) audit_retention: Duration,
     /// The `[limits]` section, and the directory of the file. The API's tenants use both.
-    pub(super) default_limits: Limits,
+    pub(super) default_limits: LimitsTable,
     pub(super) base: PathBuf,
     pub(super) file_tenants: Arc<FileTenants>,
 }

@@ -133,7 +133,7 @@ impl LoadedConfig {
         let sources = worker::routed(&tenant.sources, &self.problems.none());
         let sections = &self.settings.worker.sections;
         RouteCoverage {
-            skips_by_default: sections.unmatched() == tables::Unmatched::Skip,
+            skips_by_default: sections.unmatched() == hookgate_schema::Unmatched::Skip,
             warnings: sections.partly_routed(&config.name, tenant.delivery, &sources),
         }
     }

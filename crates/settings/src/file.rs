@@ -3,26 +3,20 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use hookgate_backend::delivery::Ordering;
 use hookgate_config::document::Shape;
 use hookgate_config::units;
 use hookgate_ingest::sender::ForwardedHeader;
-use hookgate_ingest::tenants::{
-    ClaimOutage, InFlightPolicy, NoEventId, OverloadPolicy, RepeatPolicy, SameIdPolicy,
-};
-use hookgate_plugin_host::SignedBody;
-use hookgate_plugin_host::crypto::KeyForm;
+use hookgate_schema::{LimitsTable, Source};
 use hookgate_worker::hosted::tables;
 use serde::Deserialize;
-use units::{Rate, Size, Time, Ttl};
+use units::{Rate, Size, Time};
 
 use super::api::Api;
 use super::aws::Aws;
-use super::limits::Limits;
 use super::queue::Queue;
-use super::secret::{SecretRef, SecretRefs};
+use super::secret::SecretRef;
 use super::store::Store;
-use super::tls_sections::{Acme, Certificate, ClientCertificate};
+use super::tls_sections::{Acme, Certificate};
 
 /// The root of the configuration file.
 #[derive(Default, Deserialize)]
@@ -45,13 +39,13 @@ pub(crate) struct Config {
     /// Settings for fetching keys and certificates from providers over HTTPS.
     pub fetch: Fetch,
     /// The default limits of each tenant.
-    pub limits: Limits,
+    pub limits: LimitsTable,
     /// The tenants, by name. A name has at most 63 lower-case letters, digits and hyphens.
     pub tenants: BTreeMap<String, Tenant>,
     /// The global destinations, by name.
-    pub destinations: BTreeMap<String, tables::Destination>,
+    pub destinations: BTreeMap<String, hookgate_schema::Destination>,
     /// The global routes.
-    pub routes: Vec<tables::Route>,
+    pub routes: Vec<hookgate_schema::Route>,
     /// The worker's limits.
     pub worker: tables::WorkerTable,
     /// The worker's retry policy.
@@ -267,14 +261,6 @@ pub(crate) struct Fetch {
     pub proxy: Option<String>,
 }
 
-/// The policy for a delivery that a person manually requested from the provider.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub(crate) enum Redelivery {
-    Suppress,
-    Forward,
-}
-
 /// A named group of sources, with its own destinations and routes.
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -284,127 +270,13 @@ pub(crate) struct Tenant {
     /// `/in/TENANT/SOURCE`.
     pub sources: BTreeMap<String, Box<Source>>,
     /// The tenant's own limits.
-    pub limits: Limits,
+    pub limits: LimitsTable,
     /// The tenant's destinations, by name.
-    pub destinations: BTreeMap<String, tables::Destination>,
+    pub destinations: BTreeMap<String, hookgate_schema::Destination>,
     /// The tenant's routes.
-    pub routes: Vec<tables::Route>,
+    pub routes: Vec<hookgate_schema::Route>,
     /// Overrides `worker.unmatched`.
-    pub unmatched: Option<tables::Unmatched>,
-}
-
-/// A source is one tenant's endpoint for one provider.
-#[derive(Debug, Default, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct Source {
-    /// The plugin's name, as given in its manifest. Required.
-    pub plugin: Option<String>,
-    /// The secrets, by the names that the plugin uses for them. Each is a list of references to its active values:
-    /// `"env:NAME"`, `"file:PATH"`, `"secretsmanager:NAME"` or `"ssm:NAME"`. Every value in the list is accepted, which
-    /// allows a secret to be rotated. One trailing newline is ignored. If a variable ends in one, the value with the
-    /// newline is accepted too. Default: none.
-    pub secrets: BTreeMap<String, SecretRefs>,
-    /// How each secret is decoded into a key, by secret name: `"raw"` (the bytes as they are), `"named"` (a key name, a
-    /// colon and the key's bytes), `"hex"`, `"base64"`, `"whsec"` (base64 after the optional prefixes `v1,` and
-    /// `whsec_`, in that order; several keys may be separated by vertical bars), `"nfkd"` (the Unicode compatibility
-    /// decomposition of the text), `"whpk"` (a base64 public key after the optional prefix `whpk_`), `"pem"` or `"jwk"`
-    /// (public keys), `"sha1"` or `"sha256"` (the secret's digest). A decoded public key must be a raw Ed25519 key, an
-    /// uncompressed P-256 or P-384 point, or DER. Default: the form that the plugin specifies.
-    pub key_forms: BTreeMap<String, KeyForm>,
-    /// The source's URL, exactly as it is registered with the provider. Required if the provider signs the URL. A
-    /// fragment is ignored, and any additional path and query of a request are appended. Default: none.
-    pub public_url: Option<String>,
-    /// The plugin's options. Strings are passed unchanged, and other values are passed as JSON. Default: the plugin's
-    /// defaults.
-    pub options: BTreeMap<String, toml::Value>,
-    /// The hosts that the gateway may contact to fetch keys and certificates and to confirm handshakes. Each must also
-    /// be listed by the plugin. A `*` matches one label, as in `"sns.*.amazonaws.com"`. A host may be followed by a
-    /// path, in which `*` matches any text without `/` or `?`. Without a path, the plugin's paths apply. Default: none,
-    /// so deliveries that need such a request are rejected.
-    pub key_hosts: Vec<String>,
-    /// Whether the response to a handshake may contain a MAC computed with the source's secret, as Zoom and X require.
-    /// The gateway signs only challenges of 1 to 256 letters, digits and `+/=_-`, a form that no delivery has. Default
-    /// `false`.
-    pub sign_challenges: bool,
-    /// Which events stay in order in the queue. `"key"` (default): events with the same ordering key. `"source"`: all
-    /// events of the source. `"none"`: no order is kept.
-    pub ordering: Ordering,
-    /// Where the ordering key is: `"json:/data/object/customer"`, `"form:NAME"`, `"header:NAME"`, `"query:NAME"`, or
-    /// `"json-each:/LIST/*/FIELD"` for a value that a batch's items share. Pointers also find JSON in a form's field. Separate up
-    /// to 8 alternatives with vertical bars. If each is missing, null, blank, ambiguous, an object or a list, the plugin's key
-    /// applies. After a change, new events can overtake those that wait under their old keys. A destination with
-    /// `first_sequence` needs the key within which the provider counts. Default: [the plugin's key](providers.md).
-    pub ordering_key: Option<String>,
-    /// Which bytes the provider signs when a body has a `Content-Encoding` (gzip, deflate or br). `"wire"`: the bytes
-    /// as sent. `"decoded"`: the decompressed bytes. Default: the plugin's setting, or else `"wire"`. The queue message
-    /// always contains the bytes as sent.
-    pub signed_body: Option<SignedBody>,
-    /// Maximum age of a signature's timestamp, inclusive. Default: the plugin's setting, or else `"300s"`. If the
-    /// provider signs the time of the event instead of the time of each attempt, this should be at least as long as the
-    /// provider's retry period.
-    pub max_age: Option<Time>,
-    /// Maximum time by which a signature's timestamp may be ahead of the gateway's clock, inclusive. Default `"300s"`.
-    pub max_future: Option<Time>,
-    /// How to handle an event without an id. `"hash"`: identify the event by its content. `"reject"`: respond with 400,
-    /// which most providers do not retry. Default `"reject"` if the plugin declares that every delivery has an id,
-    /// otherwise `"hash"`. An id that is present but unreadable never causes a rejection, and the event is identified
-    /// by its content.
-    pub no_event_id: Option<NoEventId>,
-    /// How to handle a delivery with a known id but different content. `"distinct"`: treat it as a separate event.
-    /// `"duplicate"`: treat it as the same event and do not queue it. Default: treat it as a separate event and flag
-    /// its message `same-id`. With `"distinct"`, or if the plugin declares that retries have identical bodies, the id
-    /// and the content together identify every event, so no flag is needed.
-    pub same_id_other_body: Option<SameIdPolicy>,
-    /// How to handle a delivery that is identical to an earlier one. `"duplicate"`: treat it as a duplicate.
-    /// `"deliver"`: treat every delivery as a separate event, flagged `possible-duplicate`, which suits providers that
-    /// only report that something changed. Default: the plugin's setting, or else `"duplicate"`.
-    pub repeat: Option<RepeatPolicy>,
-    /// How to handle a delivery if another delivery of the same event is still being processed after a short wait.
-    /// `"wait"`: ask the provider to retry. `"take_over"`: take over the processing of the event. Default `"take_over"`
-    /// if the provider retries at most once or before the first delivery can finish, otherwise `"wait"`.
-    pub in_flight: Option<InFlightPolicy>,
-    /// How to handle an authentic event while the claim store is unreachable. `"reject"` (default): respond with 503.
-    /// `"forward"`: queue the event, flagged `possible-duplicate`. Only the queue's deduplication window then
-    /// suppresses duplicates.
-    pub claim_outage: ClaimOutage,
-    /// How to handle an authentic event that cannot be queued now. `"reject"`: ask the provider to retry. `"spill"`:
-    /// [store it](../guides/limits.md#the-spill) in `[payloads]`, accept it, and queue it later. Default `"spill"` if there is a
-    /// payload store and the provider never retries, otherwise `"reject"`.
-    pub overload: Option<OverloadPolicy>,
-    /// Maximum size of a request body, up to `"32MiB"` and half of `server.memory_budget`. Default: `server.max_body`. With
-    /// a [payload store](../guides/limits.md#large-events), the default is the provider's documented maximum if that is larger.
-    pub max_body: Option<Size>,
-    /// How to handle a delivery of an event that was accepted more than `redelivery_after` ago. `"suppress"` (default):
-    /// treat it as a duplicate. `"forward"`: treat it as a manually requested redelivery, and queue the event again.
-    /// Use `"forward"` only if the provider never retries automatically, or has stopped retrying by then.
-    pub redelivery: Option<Redelivery>,
-    /// The time after an event's acceptance from which a delivery counts as a redelivery. Default `"10m"`, or the
-    /// provider's retry period if that is longer.
-    pub redelivery_after: Option<Time>,
-    /// How long an event is remembered for deduplication. Default: `store.claim_ttl`. It must be longer than the
-    /// provider's retry period.
-    pub claim_ttl: Option<Ttl>,
-    /// How long an event that is identified by its content is remembered. Separate events with identical content within
-    /// this time count as one event, unless `repeat` is `"deliver"`. Default: the provider's retry period, but at least
-    /// `queue.window` plus one lease (the time for which a gateway owns an unfinished claim).
-    pub content_ttl: Option<Time>,
-    /// Whether to accept keys shorter than 16 bytes. Default `false`.
-    pub allow_weak_key: bool,
-    /// Whether messages keep the provider's signature, for an application that
-    /// [verifies it](../guides/destinations.md#keeping-an-existing-handler). Anyone who can read the queue can then
-    /// replay a delivery. Tokens are never kept. Default `false`.
-    pub keep_signature: bool,
-    /// Whether the [history](../guides/history.md) stores the headers and bodies of events, and the responses to them.
-    /// With `false`, messages have the flag `metadata-only`. Default `true`.
-    pub store_bodies: Option<bool>,
-    /// Up to 16 JSON pointers into the body, such as `"/data/object/customer"`, by whose values `hookgate history search
-    /// --field` finds later events. A form is read as in a filter. Default: none.
-    pub search: Vec<String>,
-    /// The IP addresses or CIDR ranges from which deliveries are accepted. Others get 403 before their body is read. Behind a
-    /// proxy, this needs `server.trusted_proxies`. Default: all addresses.
-    pub allow_from: Option<Vec<String>>,
-    /// The certificate that a sender must present.
-    pub client_certificate: Option<ClientCertificate>,
+    pub unmatched: Option<hookgate_schema::Unmatched>,
 }
 
 impl Shape for Config {

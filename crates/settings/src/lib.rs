@@ -44,16 +44,14 @@ mod worker;
 
 use std::path::{Path, PathBuf};
 
-use hookgate_config::document::{Document, in_s3};
-use hookgate_config::units;
-
 use aws_environment::AwsEnvironment;
-use secret::{Environment, SecretRefs};
-
-pub(crate) use file::{Config, Redelivery, Source};
+pub(crate) use file::Config;
+use hookgate_config::document::{Document, in_s3};
 pub use hookgate_config::problem;
+use hookgate_config::units;
 pub use policy::rule;
 pub use problem::{Problem, Problems, Severity};
+use secret::{Environment, SecretRefs};
 pub use settings::{Role, Settings};
 pub use worker::WorkerParts;
 

@@ -1,13 +1,13 @@
-//! The `[limits]` sections: their keys and their validation.
+//! Combines and validates the `[limits]` sections.
 
 use std::num::NonZeroU32;
 use std::time::Duration;
 
 use hookgate_ingest::tenants::{RateLimit, TenantLimits};
-use serde::Deserialize;
+use hookgate_schema::LimitsTable;
 
 use super::problem::{KeyPath, Problem, Problems};
-use super::units::{EventRate, Size};
+use super::units::EventRate;
 
 /// The default of `max_backlog`.
 const MAX_BACKLOG: u64 = 1_000_000;
@@ -17,27 +17,6 @@ const MAX_SPILL: usize = 1 << 30;
 
 /// The longest time in which a tenant may be left to regain its burst. The rate limiter counts nanoseconds in 64 bits.
 const MAX_REFILL: Duration = Duration::from_hours(24 * 366);
-
-/// The [limits of a tenant](../guides/limits.md). `[limits]` sets the defaults, and `[tenants.TENANT.limits]` overrides
-/// single keys.
-#[derive(Debug, Clone, Default, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct Limits {
-    /// Maximum rate of new events per gateway process, as a number per second or as a string such as `"600/m"` or
-    /// `"1000/h"`. Further events get 429. Default 0 (no limit).
-    pub rate: Option<EventRate>,
-    /// The number of new events that are accepted at once after an idle period. Default: the number in `rate`, rounded
-    /// up.
-    pub burst: Option<u32>,
-    /// Maximum size of a request body. Larger requests get 413. Default: the source's `max_body`, which also applies.
-    pub max_body: Option<Size>,
-    /// The number of events in [the backlog](../guides/failures.md#the-backlog) from which new events get 429. Default 1000000. 0
-    /// means no limit.
-    pub max_backlog: Option<u64>,
-    /// Maximum total size of the tenant's [spilled events](../guides/limits.md#the-spill), each of which counts as at least 4 KiB.
-    /// Further events get 429. Default `"1GiB"`.
-    pub max_spill: Option<Size>,
-}
 
 /// Returns `None` for a rate of zero.
 fn with_burst(rate: EventRate, burst: Option<u32>) -> Option<RateLimit> {
@@ -56,36 +35,32 @@ fn with_burst(rate: EventRate, burst: Option<u32>) -> Option<RateLimit> {
     })
 }
 
-impl Limits {
-    /// Returns the limits that result if these override `defaults`. A `rate` also replaces the default `burst`.
-    pub(super) fn over(&self, defaults: &Self) -> TenantLimits {
-        let burst = self
-            .burst
-            .or(defaults.burst.filter(|_| self.rate.is_none()));
-        let max_backlog = self
-            .max_backlog
-            .or(defaults.max_backlog)
-            .unwrap_or(MAX_BACKLOG);
-        TenantLimits {
-            rate: self
-                .rate
-                .or(defaults.rate)
-                .and_then(|rate| with_burst(rate, burst)),
-            max_body: self.max_body.or(defaults.max_body).map(|size| size.0),
-            max_backlog: Some(max_backlog).filter(|max| *max > 0),
-            max_spill: Some(
-                self.max_spill
-                    .or(defaults.max_spill)
-                    .map_or(MAX_SPILL, |size| size.0) as u64,
-            ),
-        }
+/// Returns the limits that result if `own` overrides `defaults`. A `rate` also replaces the default `burst`.
+pub(super) fn effective(own: &LimitsTable, defaults: &LimitsTable) -> TenantLimits {
+    let burst = own.burst.or(defaults.burst.filter(|_| own.rate.is_none()));
+    let max_backlog = own
+        .max_backlog
+        .or(defaults.max_backlog)
+        .unwrap_or(MAX_BACKLOG);
+    TenantLimits {
+        rate: own
+            .rate
+            .or(defaults.rate)
+            .and_then(|rate| with_burst(rate, burst)),
+        max_body: own.max_body.or(defaults.max_body).map(|size| size.0),
+        max_backlog: Some(max_backlog).filter(|max| *max > 0),
+        max_spill: Some(
+            own.max_spill
+                .or(defaults.max_spill)
+                .map_or(MAX_SPILL, |size| size.0) as u64,
+        ),
     }
 }
 
 /// Adds the problems of `[limits]` and of each tenant's limits.
 pub(super) fn validate<'a>(
-    defaults: &'a Limits,
-    tenants: impl Iterator<Item = (&'a str, &'a Limits)>,
+    defaults: &'a LimitsTable,
+    tenants: impl Iterator<Item = (&'a str, &'a LimitsTable)>,
     server_max_body: usize,
     problems: &mut Problems,
 ) {
@@ -93,7 +68,7 @@ pub(super) fn validate<'a>(
         tenants.map(|(name, limits)| (KeyPath::new(&["tenants", name, "limits"]), limits));
     for (at, limits) in std::iter::once((KeyPath::new(&["limits"]), defaults)).chain(tenants) {
         let (rate, max_body) = (
-            limits.over(defaults).rate,
+            effective(limits, defaults).rate,
             limits.max_body.map(|size| size.0),
         );
         for (key, is_zero) in [
@@ -140,7 +115,7 @@ pub(super) fn validate<'a>(
 mod tests {
     use super::*;
 
-    fn limits(text: &str) -> Result<Limits, toml::de::Error> {
+    fn limits(text: &str) -> Result<LimitsTable, toml::de::Error> {
         toml::from_str(text)
     }
 
@@ -154,11 +129,8 @@ mod tests {
             ("' 600 / Min '", 100, 600),
             ("'30/10m'", 20_000, 30),
         ] {
-            let rate = limits(&format!("rate = {text}"))
-                .unwrap()
-                .over(&Limits::default())
-                .rate
-                .unwrap();
+            let own = limits(&format!("rate = {text}")).unwrap();
+            let rate = effective(&own, &LimitsTable::default()).rate.unwrap();
             assert_eq!(
                 (rate.interval, rate.burst.get()),
                 (Duration::from_millis(interval), burst),
@@ -176,7 +148,7 @@ mod tests {
     #[test]
     fn a_tenant_overrides_single_keys() {
         let defaults = limits("rate = 10\nburst = 50\nmax_body = '1KiB'").unwrap();
-        let of = |text| limits(text).unwrap().over(&defaults);
+        let of = |text| effective(&limits(text).unwrap(), &defaults);
         let burst = |text| of(text).rate.map(|rate| rate.burst.get());
         assert_eq!(
             ["", "burst = 2", "rate = 1000", "rate = 0"].map(burst),

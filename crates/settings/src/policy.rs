@@ -9,11 +9,10 @@ use std::time::Duration;
 use hookgate_backend::delivery::EventPart;
 use hookgate_backend::delivery::url::Url;
 use hookgate_ingest::pipeline::Timing;
-use hookgate_ingest::tenants::{
-    IdentityRules, InFlightPolicy, NoEventId, RepeatPolicy, SameIdPolicy, Source, SourcePolicy,
-};
+use hookgate_ingest::tenants::{IdentityRules, Source, SourcePolicy};
 use hookgate_plugin_host::Manifest;
 use hookgate_plugin_host::manifest::{Sample, SignedTime};
+use hookgate_schema::{InFlightPolicy, NoEventId, RepeatPolicy, SameIdPolicy};
 
 use super::problem::{KeyPath, Problem};
 use super::settings::{SourceSettings, TOLERANCE};

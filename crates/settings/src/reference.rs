@@ -10,26 +10,29 @@ const SOURCE: &str = concat!(
     include_str!("store.rs"),
     include_str!("queue.rs"),
     include_str!("aws.rs"),
-    include_str!("limits.rs"),
+    include_str!("../../schema/src/limits.rs"),
+    include_str!("../../schema/src/source.rs"),
     include_str!("api.rs"),
     include_str!("sso.rs"),
     include_str!("tls_sections.rs")
 );
 
 const WORKER_SOURCE: &str = concat!(
-    include_str!("../../../crates/worker/src/config/file.rs"),
-    include_str!("../../../crates/worker/src/config/file/credentials.rs"),
-    include_str!("../../../crates/worker/src/config/file/destination.rs"),
-    include_str!("../../../crates/worker/src/config/file/history.rs"),
-    include_str!("../../../crates/worker/src/config/file/kafka.rs"),
-    include_str!("../../../crates/worker/src/config/file/reshape.rs"),
-    include_str!("../../../crates/worker/src/config/file/payloads.rs")
+    include_str!("../../worker/src/config/file.rs"),
+    include_str!("../../schema/src/credentials.rs"),
+    include_str!("../../schema/src/destination.rs"),
+    include_str!("../../worker/src/config/file/history.rs"),
+    include_str!("../../schema/src/kafka.rs"),
+    include_str!("../../schema/src/merge.rs"),
+    include_str!("../../schema/src/reshape.rs"),
+    include_str!("../../schema/src/route.rs"),
+    include_str!("../../worker/src/config/file/payloads.rs")
 );
 
 /// The worker's tables in `hookgate.toml`, each with the name of its struct in [`WORKER_SOURCE`].
 const WORKER_TABLES: [(&str, &str); 16] = [
     ("[destinations.NAME]", "Destination"),
-    ("[destinations.NAME.basic_auth]", "BasicAuth"),
+    ("[destinations.NAME.basic_auth]", "BasicAuthTable"),
     ("[destinations.NAME.oauth2]", "OAuth2"),
     ("[destinations.NAME.merge]", "Merge"),
     ("[destinations.NAME.kafka]", "KafkaTable"),
@@ -59,7 +62,7 @@ const WORKER_FILE_TABLES: [(&str, &str); 6] = [
 const INTRO: &str = "\
 # Configuration
 
-<!-- Generated from the comments in crates/settings/src and crates/worker/src/config. After changing them, run:
+<!-- Generated from the comments in crates/{schema,settings}/src and crates/worker/src/config. After changing them, run:
      UPDATE=1 make test FILTER=reference:: -->
 
 Hookgate is configured with one TOML file, `hookgate.toml`. Unknown keys are errors. Durations and sizes are strings with a unit, such as
@@ -134,7 +137,8 @@ fn section(page: &mut String, all: &BTreeMap<String, Section>, path: &str, name:
         .keys
         .iter()
         // The worker's tables are written by `worker_part`.
-        .filter(|key| subsection(key).is_none() && !key.rust_type.contains("tables::"))
+        .filter(|key| !key.rust_type.contains("tables::") && !key.rust_type.contains("schema::"))
+        .filter(|key| subsection(key).is_none())
         .collect();
     if !keys.is_empty() {
         reference::write_section(
@@ -159,8 +163,8 @@ fn worker_part(headings: &[(&str, &str)]) -> String {
         "Option<Box<KafkaTable>>",
         "Option<Box<RefetchTable>>",
         "Option<Box<TemplateTable>>",
-        "TransformOptions",
-        "Option<BasicAuth>",
+        "TransformTable",
+        "Option<BasicAuthTable>",
         "Option<OAuth2>",
         "BTreeMap<String, Destination>",
         "BTreeMap<String, SeparateQueue>",

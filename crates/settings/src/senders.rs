@@ -5,14 +5,14 @@ use std::sync::Arc;
 
 use hookgate_ingest::sender::{AddressRanges, TrustedProxies};
 use hookgate_ingest::tenants::SenderRules;
+use hookgate_schema::{ClientCertificateTable, Source};
 use hookgate_tls::ClientCertificateRule;
 use ipnet::IpNet;
 
-use super::file::{Server, Source};
+use super::file::Server;
 use super::problem::{KeyPath, Problem, Problems};
 use super::secret::{Environment, SecretRef, SecretValue};
 use super::tls::{is_pem, reference};
-use super::tls_sections::ClientCertificate;
 
 fn ranges(texts: &[String], at: &KeyPath, problems: &mut Problems) -> Vec<IpNet> {
     let parsed: Result<_, _> = texts
@@ -66,7 +66,7 @@ pub(super) fn proxies(server: &Server, problems: &mut Problems) -> TrustedProxie
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct SenderSettings {
     addresses: Option<AddressRanges>,
-    certificate: Option<ClientCertificate>,
+    certificate: Option<ClientCertificateTable>,
     /// The location of the authority, unless the configuration has its text.
     pub(super) authority: Option<SecretRef>,
 }
@@ -93,7 +93,7 @@ impl SenderSettings {
             ranges(texts, &at, problems).into_iter().collect()
         });
         let mut certificate = source.client_certificate.clone();
-        if let Some(ClientCertificate { authority, names }) = &mut certificate {
+        if let Some(ClientCertificateTable { authority, names }) = &mut certificate {
             *names = names
                 .iter()
                 .map(|name| name.trim().to_owned())
@@ -129,7 +129,7 @@ impl SenderSettings {
         is_tls: bool,
         environment: &impl Environment,
     ) -> Result<SenderRules, Problem> {
-        let rule = |written: &ClientCertificate| {
+        let rule = |written: &ClientCertificateTable| {
             let at = path.then("client_certificate");
             if !is_tls {
                 let problem = Problem::error(

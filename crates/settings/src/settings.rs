@@ -10,22 +10,22 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hookgate_aws::AwsSettings;
-use hookgate_backend::delivery::{Name, Ordering};
+use hookgate_backend::delivery::Name;
 use hookgate_backend::queue::consume::QueuePolicy;
 use hookgate_ingest::pipeline::Timing;
 use hookgate_ingest::pressure;
 use hookgate_ingest::sender::TrustedProxies;
-use hookgate_ingest::tenants::{
-    ClaimOutage, InFlightPolicy, NoEventId, OverloadPolicy, RepeatPolicy, SameIdPolicy,
-    SourceHistory, TenantLimits,
-};
+use hookgate_ingest::tenants::{SourceHistory, TenantLimits};
 use hookgate_net::proxy::Proxy;
 use hookgate_payloads::PayloadLocation;
-use hookgate_plugin_host::crypto::KeyForm;
+use hookgate_plugin_host::SandboxLimits;
 use hookgate_plugin_host::keys::HostPattern;
 use hookgate_plugin_host::ordering::KeyLocator;
-use hookgate_plugin_host::{SandboxLimits, SignedBody};
 use hookgate_providers::registry::PinnedDigests;
+use hookgate_schema::{
+    ClaimOutage, InFlightPolicy, KeyForm, NoEventId, Ordering, OverloadPolicy, RepeatPolicy,
+    SameIdPolicy, SignedBody,
+};
 use hookgate_tls::acme::AcmeSettings;
 use hookgate_worker::hosted::WorkerSections;
 

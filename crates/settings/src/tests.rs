@@ -15,12 +15,13 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hookgate_backend::delivery::{Ordering, RejectKind, Rejection, Verdict};
+use hookgate_backend::delivery::{RejectKind, Rejection, Verdict};
 use hookgate_backend::inspect::Retention;
 use hookgate_backend::queue::consume::QueuePolicy;
-use hookgate_ingest::tenants::{InFlightPolicy, NoEventId, RepeatPolicy, SameIdPolicy, Tenants};
+use hookgate_ingest::tenants::Tenants;
 use hookgate_ingest::testing::FakePlugin;
 use hookgate_plugin_host::{Plugin, Sandbox, SandboxLimits};
+use hookgate_schema::{InFlightPolicy, NoEventId, Ordering, RepeatPolicy, SameIdPolicy};
 use hookgate_telemetry::Telemetry;
 
 use super::secret::Environment;

@@ -1,4 +1,4 @@
-//! Defines the sections for further certificates, automatic certificates and client certificates.
+//! Defines the sections for further certificates and automatic certificates.
 
 use std::path::PathBuf;
 
@@ -29,14 +29,4 @@ pub(crate) struct Acme {
     pub certificate_authorities: Option<PathBuf>,
     /// The directory for the account and the certificate. Default: `acme` in the embedded database's directory, or `"data/acme"`.
     pub path: Option<PathBuf>,
-}
-
-/// Requires a [client certificate](../guides/network.md#client-certificates) in addition to the plugin's check. Other senders get 403.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct ClientCertificate {
-    /// The certificate authorities in PEM format: a file path, a secret reference or the text itself. Required.
-    pub authority: String,
-    /// The allowed names. One must be a DNS name or URI of the certificate, or its common name if it has neither. Required.
-    pub names: Vec<String>,
 }

@@ -30,11 +30,8 @@ pub use crate::sample::{SampleFailure, SampleResult};
 
 /// The tables of the worker's sections.
 pub mod tables {
-    pub use hookgate_engine::routing::route::unmatched::Unmatched;
-
     pub use crate::config::file::{
-        Database, Destination, History, Horizon, Parking, Patterns, Payloads, Retry, Route, Tenant,
-        WorkerTable, is_worker_table,
+        Database, History, Horizon, Parking, Payloads, Retry, Tenant, WorkerTable, is_worker_table,
     };
 }
 

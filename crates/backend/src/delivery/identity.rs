@@ -6,7 +6,7 @@
 use data_encoding::BASE64URL_NOPAD;
 use hookgate_message::{EventId, Fingerprint, Identity, MAX_BROKER_ID, Name};
 use hookgate_plugin_host::crypto::{self, Sha256};
-use serde::{Deserialize, Serialize};
+pub use hookgate_schema::Ordering;
 
 /// Converts a provider's id into an event id. An id that SQS cannot carry is replaced by its digest. Returns `None` for
 /// an empty string.
@@ -21,20 +21,6 @@ pub fn event_id(id: &str) -> Option<EventId> {
 /// provider sent it.
 pub fn identity_of(text: &str) -> Option<Identity> {
     Identity::parse(text).or_else(|| event_id(text).map(Identity::Id))
-}
-
-/// How a source's events are ordered in the queue.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Ordering {
-    /// Events with the same ordering key stay in order. An event without an ordering key is not ordered relative to any
-    /// other.
-    #[default]
-    Key,
-    /// All events of the source stay in order.
-    Source,
-    /// No order is guaranteed.
-    None,
 }
 
 /// The unique key of an event: its tenant, its source, and its identity within that source.

@@ -1,24 +1,68 @@
-//! The form of a tenant's destination.
+//! The form of a tenant's destination. A key of the schema that has no input here gets one under "Other settings".
 
 mod brokers;
 mod reshape;
 
+use hookgate_schema::DestinationSettings;
+use hookgate_schema::api::{Access, ApiValue as _, Kind};
 use maud::html;
 use serde_json::Value;
 
 use super::editor::{Draft, ObjectForm};
+use super::source_form::label;
 use crate::client::Result;
 use crate::form::{Input, InputKind, SecretInput, Section};
 use crate::visit::Visit;
 
 pub(crate) struct DestinationForm;
 
-fn secret(path: &[&str], label: &str) -> Input {
-    Input::new(path, label, InputKind::Secret(SecretInput::default()))
+/// The keys that the form of an HTTP destination lacks on purpose.
+const OMITTED: [&str; 7] = [
+    "queue",
+    "kafka",
+    "wrap_cloudevents",
+    "proxy",
+    "connect_timeout",
+    "breaker_failures",
+    "breaker_rest",
+];
+
+fn path(key: &str) -> Vec<&str> {
+    key.split('.').collect()
 }
 
-fn text(path: &[&str], label: &str) -> Input {
-    Input::new(path, label, InputKind::Text)
+/// Returns the input that suits the type of a key such as `oauth2.scopes`.
+fn input(key: &str, label: &str) -> Input {
+    let kind = key
+        .split('.')
+        .try_fold(DestinationSettings::KIND, |kind, name| {
+            Some(kind.field(name)?.kind)
+        });
+    debug_assert!(kind.is_some(), "a destination has no key {key}");
+    Input::new(&path(key), label, kind.unwrap_or(Kind::Text).into())
+}
+
+fn select(key: &str, label: &str, values: &'static [&'static str]) -> Input {
+    Input::new(&path(key), label, InputKind::Select(values))
+}
+
+/// Returns an input for each key that the visitor may set, and that is neither in `sections` nor omitted.
+fn other_inputs<'a>(sections: impl Iterator<Item = &'a Section>, is_admin: bool) -> Vec<Input> {
+    let inputs = sections.flat_map(|section| &section.inputs);
+    let known: Vec<_> = inputs.map(|input| &*input.path[0]).chain(OMITTED).collect();
+    let fields = DestinationSettings::KIND.fields().iter();
+    fields
+        .filter(|field| is_admin || field.access == Access::Tenant)
+        .filter(|field| !known.contains(&field.name()))
+        .map(|field| {
+            match field.kind {
+                // A switch could not turn off a key that is on by default.
+                Kind::Boolean => select(field.name(), &label(field.name()), &["true", "false"]),
+                _ => input(field.name(), &label(field.name())),
+            }
+            .help(field.description)
+        })
+        .collect()
 }
 
 /// Returns an input for each stored entry of a map of secrets, followed by `new`, which adds entries.
@@ -27,19 +71,19 @@ fn secret_entries(new: Input, label: &str, settings: &Value) -> Vec<Input> {
     let mut inputs: Vec<_> = stored
         .map(|(name, _)| {
             let path: Vec<_> = new.path.iter().chain([name]).map(String::as_str).collect();
-            secret(&path, &format!("{label} {name}"))
+            Input::new(&path, &format!("{label} {name}"), Kind::Secret.into())
         })
         .collect();
     inputs.push(new);
     inputs
 }
 
-fn pem(path: &[&str], label: &str) -> Input {
+fn pem(key: &str, label: &str) -> Input {
     let kind = InputKind::Secret(SecretInput {
         is_multiline: true,
         ..SecretInput::default()
     });
-    Input::new(path, label, kind).example("-----BEGIN …")
+    Input::new(&path(key), label, kind).example("-----BEGIN …")
 }
 
 fn basics(visit: &Visit) -> Section {
@@ -49,7 +93,7 @@ fn basics(visit: &Visit) -> Section {
         ..SecretInput::default()
     };
     let mut inputs = vec![
-        Input::new(&["url"], "URL", InputKind::Text)
+        input("url", "URL")
             .example("https://app.example.com/webhooks")
             .help("Events are sent here with POST. To change it later, you must enter this destination's secrets again.")
             .required(true),
@@ -58,71 +102,43 @@ fn basics(visit: &Visit) -> Section {
     ];
     if visit.is_admin() {
         inputs.push(
-            Input::new(
-                &["allow_private"],
-                "Allow a loopback or private address",
-                InputKind::Switch,
-            )
-            .help("With this, the tenant can no longer change the destination."),
+            input("allow_private", "Allow a loopback or private address")
+                .help("With this, the tenant can no longer change the destination."),
         );
     }
     Section::open(inputs)
 }
 
 fn headers(settings: &Value) -> Section {
-    let mut inputs = vec![
-        Input::new(&["headers"], "Fixed headers", InputKind::Headers)
-            .example("X-Environment: production"),
-    ];
-    let new = Input::new(
-        &["secret_headers"],
-        "New secret headers",
-        InputKind::SecretHeaders,
-    )
-    .example("Authorization: Bearer TOKEN");
+    let mut inputs = vec![input("headers", "Fixed headers").example("X-Environment: production")];
+    let new = input("secret_headers", "New secret headers").example("Authorization: Bearer TOKEN");
     inputs.extend(secret_entries(new, "Secret header", settings));
     Section::collapsed("Headers", inputs)
 }
 
 fn delivery(visit: &Visit, is_http: bool) -> Section {
     let mut inputs = vec![
-        Input::new(
-            &["max_per_second"],
-            "Maximum attempts per second",
-            InputKind::Rate,
-        )
-        .help("Enter a number, or a rate such as 30/m."),
-        text(&["notify_after"], "Notify after")
+        input("max_per_second", "Maximum attempts per second")
+            .help("Enter a number, or a rate such as 30/m."),
+        input("notify_after", "Notify after")
             .example("1m")
             .help("How long attempts must fail before a notification is sent."),
     ];
     if is_http {
         inputs.extend([
-            Input::new(
-                &["retry_statuses"],
-                "Statuses to retry",
-                InputKind::Statuses,
-            )
-            .example("409, 4xx")
-            .help("These are retried instead of parking the key."),
-            Input::new(&["park_statuses"], "Statuses to park", InputKind::Statuses)
+            input("retry_statuses", "Statuses to retry")
+                .example("409, 4xx")
+                .help("These are retried instead of parking the key."),
+            input("park_statuses", "Statuses to park")
                 .example("501")
                 .help("These park the key immediately."),
-            Input::new(
-                &["request"],
-                "Request",
-                InputKind::Select(&["post", "original"]),
-            )
-            .help("With \"original\", the provider's method, path and query are kept."),
+            select("request", "Request", &["post", "original"])
+                .help("With \"original\", the provider's method, path and query are kept."),
         ]);
     }
     if visit.is_admin() {
-        inputs.push(Input::new(&["timeout"], "Timeout", InputKind::Text).example("30s"));
-        inputs.push(Input::new(
-            &["max_concurrent"],
-            "Maximum concurrent attempts",
-            InputKind::Number,
-        ));
+        inputs.push(input("timeout", "Timeout").example("30s"));
+        inputs.push(input("max_concurrent", "Maximum concurrent attempts"));
     }
     Section::collapsed("Rate and retries", inputs)
 }
@@ -134,29 +150,28 @@ fn http(visit: &Visit, settings: &Value) -> Vec<Section> {
         Section::collapsed(
             "Basic authentication",
             [
-                text(&["basic_auth", "user"], "User"),
-                secret(&["basic_auth", "password"], "Password"),
+                input("basic_auth.user", "User"),
+                input("basic_auth.password", "Password"),
             ],
         ),
         Section::collapsed(
             "OAuth2 client credentials",
             [
-                text(&["oauth2", "token_url"], "Token endpoint"),
-                text(&["oauth2", "client_id"], "Client id"),
-                secret(&["oauth2", "client_secret"], "Client secret"),
-                Input::new(&["oauth2", "scopes"], "Scopes", InputKind::List)
-                    .help("Separate them with commas."),
+                input("oauth2.token_url", "Token endpoint"),
+                input("oauth2.client_id", "Client id"),
+                input("oauth2.client_secret", "Client secret"),
+                input("oauth2.scopes", "Scopes").help("Separate them with commas."),
             ],
         ),
         Section::collapsed(
             "TLS",
             [
                 pem(
-                    &["certificate_authorities"],
+                    "certificate_authorities",
                     "Certificate authorities to trust",
                 ),
-                pem(&["client_certificate"], "Client certificate"),
-                pem(&["client_key"], "Client key"),
+                pem("client_certificate", "Client certificate"),
+                pem("client_key", "Client key"),
             ],
         ),
     ]
@@ -187,6 +202,12 @@ impl ObjectForm for DestinationForm {
             reshape::template(settings, is_http),
             delivery(visit, is_http),
         ]);
+        let mut http_only = http(visit, settings);
+        http_only.push(delivery(visit, true));
+        let others = other_inputs(sections.iter().chain(&http_only), visit.is_admin());
+        if !others.is_empty() {
+            sections.push(Section::collapsed("Other settings", others));
+        }
         draft.sections = sections;
         if is_http && draft.is_new() && visit.is_admin() {
             let url = visit.link("/new-destination?kind=");
@@ -195,5 +216,21 @@ impl ObjectForm for DestinationForm {
             };
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_without_an_input_gets_one_if_the_visitor_may_set_it() {
+        let sections = [Section::open([input("url", "URL")])];
+        for is_admin in [false, true] {
+            let others = other_inputs(sections.iter(), is_admin);
+            let shown = ["notify_after", "timeout", "url", "proxy", "database"]
+                .map(|key| others.iter().any(|input| input.name() == key));
+            assert_eq!(shown, [true, is_admin, false, false, false]);
+        }
     }
 }

@@ -3,16 +3,15 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use hookgate_control::{Backlog, DestinationStatus, Health, LatestResults, ManagedBy, TestResult};
+use hookgate_schema::DestinationSettings;
 use maud::{Markup, html};
 use serde::de::IgnoredAny;
 use serde_json::json;
 
 use super::{event, setup};
 use crate::client::{Problem, Result};
-use crate::model::{
-    Backlog, DestinationStatus, Health, LatestResults, List, ObjectSettings, TenantObject,
-    TestResult,
-};
+use crate::model::{List, TenantObject};
 use crate::view::components::{action_button, badge, empty, notice, table};
 use crate::view::format::{ago, number};
 use crate::view::layout::{Page, Reply};
@@ -201,23 +200,24 @@ async fn own_backlog(visit: &Visit, path: &str, name: &str) -> Result<Result<Lis
 }
 
 /// Shows where events go, and the steps that change them first.
-fn target(settings: &ObjectSettings) -> Markup {
+fn target(settings: &DestinationSettings) -> Markup {
     let (kind, address) = match (&settings.url, &settings.queue, &settings.kafka) {
         (Some(url), ..) => ("URL", url.clone()),
         (_, Some(queue), _) => ("SQS queue", queue.clone()),
-        (.., Some(kafka)) => (
-            "Kafka topic",
-            format!("{} at {}", kafka.topic, kafka.brokers.join(", ")),
-        ),
+        (.., Some(kafka)) => {
+            let topic = kafka.topic.as_deref().unwrap_or_default();
+            let brokers = kafka.brokers.as_deref().unwrap_or_default().join(", ");
+            ("Kafka topic", format!("{topic} at {brokers}"))
+        }
         _ => ("Target", "Set by the operator".into()),
     };
     let steps = [
-        settings.refetch.map(|_| "refetch".to_owned()),
+        settings.refetch.as_ref().map(|_| "refetch".to_owned()),
         settings
             .transform
             .as_ref()
             .map(|name| format!("transform ({name})")),
-        settings.template.map(|_| "template".to_owned()),
+        settings.template.as_ref().map(|_| "template".to_owned()),
     ];
     let steps: Vec<_> = steps.into_iter().flatten().collect();
     html! {
@@ -231,7 +231,11 @@ async fn details(visit: &Visit, message: Markup) -> Result<Reply> {
     // The API does not show the settings of a global destination.
     let (object, name) = match &visit.tenant {
         Some(tenant) => (
-            Some(visit.get::<TenantObject>(&path).await?),
+            Some(
+                visit
+                    .get::<TenantObject<DestinationSettings>>(&path)
+                    .await?,
+            ),
             format!("{tenant}/{}", visit.object),
         ),
         None => (None, visit.object.clone()),
@@ -273,7 +277,7 @@ async fn details(visit: &Visit, message: Markup) -> Result<Reply> {
     let actions = html! {
         a.button href=(with_query(&visit.link("/events"), &only_this)) { "Events" }
         @if visit.can_act() {
-            @if object.is_some_and(|object| object.managed_by == "api") { a.button href={ (url) "/edit" } { "Edit" } }
+            @if object.is_some_and(|object| object.managed_by == ManagedBy::Api) { a.button href={ (url) "/edit" } { "Edit" } }
             @if can_test { (action_button(&url, "test", "Send a test event", "", &[])) }
             @if destination.is_paused { (action_button(&url, "resume", "Resume", "primary", &[])) } @else { (action_button(&url, "pause", "Pause", "", &[])) }
         }

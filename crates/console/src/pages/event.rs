@@ -3,14 +3,13 @@
 use std::sync::Arc;
 
 use bytesize::ByteSize;
-use hookgate_control::Timestamp;
+use hookgate_control::{Event, EventState, StoredRequest, Timeline, TimelineEntry, Timestamp};
 use maud::{Markup, html};
 
 use super::parked;
 use crate::client::{Problem, Result};
-use crate::model::{Event, StoredRequest, Timeline, TimelineEntry};
 use crate::view::components::{badge, empty, gaps};
-use crate::view::format::{count, rfc3339, time, time_part};
+use crate::view::format::{api_name, count, rfc3339, time, time_part};
 use crate::view::layout::{Page, Reply};
 use crate::view::payload;
 use crate::visit::{Visit, link, segment, with_query};
@@ -66,21 +65,21 @@ fn facts(visit: &Visit, event: &Event) -> Markup {
     };
     html! {
         dl.card.facts {
-            div { dt { "State" } dd { (badge(event.state.as_deref().unwrap_or("accepted"))) } }
+            div { dt { "State" } dd { (badge(&event.state.map_or("accepted".into(), api_name))) } }
             div { dt { "Source" } dd { a href=(search("source", &event.source)) { (visit.source_name(&event.tenant, &event.source)) } } }
             div { dt { "Received (UTC)" } dd { (time(event.received_at)) } }
             div { dt { "Size" } dd { (ByteSize(event.body_bytes)) } }
             div { dt { "Event id" } dd.mono { bdi { (event.provider_id) } } }
             @if let Some(key) = &event.key { div { dt { "Ordering key" } dd.mono { a href=(search("key", key)) { bdi { (key) } } } } }
             div { dt { "Idempotency key" } dd.mono { (event.idempotency_key) } }
-            @for (name, state) in &event.destinations { div { dt { "At " bdi { (name) } } dd { (badge(state)) } } }
+            @for (name, state) in &event.destinations { div { dt { "At " bdi { (name) } } dd { (badge(&api_name(state))) } } }
         }
     }
 }
 
 fn request(mut request: StoredRequest) -> Markup {
     html! {
-        section.card { h2 { "Payload" } (payload::show(&request.take_body())) }
+        section.card { h2 { "Payload" } (payload::show(&take_body(&mut request))) }
         section.card {
             h2 { "Request" }
             p.mono { bdi { (request.line) } }
@@ -105,7 +104,7 @@ fn actions(visit: &Visit, event: &Event, has_body: bool) -> Markup {
         ("until", &until),
     ];
     html! {
-        @if event.state.as_deref() == Some("parked") { a.button href=(parked::url(&event.tenant, &event.group)) { "Open the parked key" } }
+        @if event.state == Some(EventState::Parked) { a.button href=(parked::url(&event.tenant, &event.group)) { "Open the parked key" } }
         @if has_body {
             a.button href=(visit.link(&format!("/deliveries/{}/payload", segment(&event.delivery)))) { "Download" }
             a.button href=(link(Some(&event.tenant), &format!("/deliveries/{}/preview", segment(&event.delivery)))) { "Preview" }
@@ -152,6 +151,16 @@ pub(crate) async fn download(visit: Arc<Visit>) -> Result<Reply> {
         .ok_or_else(|| Problem::not_found("payload"))?;
     Ok(Reply::Download(
         format!("{}.payload", segment(&event.delivery)),
-        request.take_body(),
+        take_body(&mut request),
     ))
+}
+
+fn take_body(request: &mut StoredRequest) -> Vec<u8> {
+    if let Some(text) = request.body.take() {
+        return text.into_bytes();
+    }
+    let encoded = request.body_base64.take().unwrap_or_default();
+    data_encoding::BASE64
+        .decode(encoded.as_bytes())
+        .unwrap_or_default()
 }

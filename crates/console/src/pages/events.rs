@@ -2,14 +2,15 @@
 
 use std::sync::Arc;
 
+use hookgate_control::Event;
 use maud::{Markup, html};
 
 use super::page_of;
 use crate::client::Result;
-use crate::model::{Event, List};
+use crate::model::List;
 use crate::view::components::{badge, empty, field, gaps, pager, table};
 use crate::view::form::finding;
-use crate::view::format::time;
+use crate::view::format::{api_name, time};
 use crate::view::layout::{Page, Reply};
 use crate::visit::{Visit, segment, with_query};
 
@@ -70,7 +71,7 @@ fn row(visit: &Visit, event: &Event) -> Markup {
     html! {
         tr {
             td.clip { a href=(visit.link(&format!("/deliveries/{}", segment(&event.delivery)))) { bdi { (event.kind) } } }
-            td data-label="State" { (badge(event.state.as_deref().unwrap_or("accepted"))) }
+            td data-label="State" { (badge(&event.state.map_or("accepted".into(), api_name))) }
             td data-label="Source" { (visit.source_name(&event.tenant, &event.source)) }
             td.clip.mono data-label="Id" { bdi { (event.provider_id) } }
             td.clip.mono data-label="Key" { bdi { (event.key.as_deref().unwrap_or_default()) } }

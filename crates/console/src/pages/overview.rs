@@ -2,12 +2,15 @@
 
 use std::sync::Arc;
 
+use hookgate_control::{
+    Activity, Backlog, Health, LatestResults, ParkedKey, QueueStatus, Tenant, TenantState,
+};
 use maud::{Markup, Render, html};
 
 use super::destinations::{self, Destination};
 use super::{parked, setup};
 use crate::client::Result;
-use crate::model::{Activity, Backlog, Health, LatestResults, List, ParkedKey, Queue, Tenant};
+use crate::model::List;
 use crate::view::chart::{Chart, Series, queue_gauge};
 use crate::view::components::{badge, empty, gaps, notice};
 use crate::view::format::{ago, count, duration, number};
@@ -183,7 +186,7 @@ fn attention(
     }
 }
 
-fn queue_card(queue: &Queue) -> Markup {
+fn queue_card(queue: &QueueStatus) -> Markup {
     let (state, meaning) = match queue.pressure.as_str() {
         _ if queue.disk_problem.is_some() => ("full", "Events get 503 for lack of disk space."),
         "open" => ("accepting", "Backpressure is off."),
@@ -240,7 +243,7 @@ async fn first_steps(visit: &Visit) -> Markup {
 pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
     let (tenant, queue) = match visit.tenant {
         Some(_) => (Some(visit.get::<Tenant>("").await?), None),
-        None => (None, Some(visit.get::<Queue>("/queue").await?)),
+        None => (None, Some(visit.get::<QueueStatus>("/queue").await?)),
     };
     let period = visit.fields.get("period").unwrap_or("hour");
     // A store that has just failed is not asked again, because each call may wait for a timeout.
@@ -280,8 +283,8 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
     };
     let body = html! {
         div data-refresh="5" {
-            @if let Some(tenant) = tenant.filter(|tenant| tenant.state != "active") {
-                (notice("warn", &format!("this tenant is {}", tenant.state), Some("its events are not delivered")))
+            @if let Some(tenant) = tenant.filter(|tenant| tenant.state != TenantState::Active) {
+                (notice("warn", &format!("this tenant is {}", tenant.state.name()), Some("its events are not delivered")))
             }
             @if let Some(problem) = queue.as_ref().and_then(|queue| queue.disk_problem.as_ref()) { (notice("bad", problem, None)) }
             @for problem in control.iter().chain(health.as_ref().err()).chain(keys.as_ref().err()) { (problem) }

@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
+use hookgate_control::{ParkedEvent, ParkedKey};
 use maud::{Markup, html};
 use serde_json::json;
 
 use super::page_of;
 use crate::client::{Problem, Result};
-use crate::model::{List, ParkedEvent, ParkedKey};
+use crate::model::List;
 use crate::view::components::{action_button, badge, confirmation, empty, notice, pager, table};
 use crate::view::format::{ago, count, number};
 use crate::view::layout::{Page, Reply};

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use axum::http::Method;
 use bytesize::ByteSize;
+use hookgate_control::{Plugin, PluginVersion};
 use maud::{Markup, html};
 use serde::de::IgnoredAny;
 use serde_json::json;
@@ -11,7 +12,7 @@ use serde_json::json;
 use super::editor;
 use crate::client::{ApiCall, Problem, Result};
 use crate::form::{Input, InputKind, Section};
-use crate::model::{List, Plugin, PluginVersion};
+use crate::model::List;
 use crate::view::components::{action_button, badge, confirmation, empty, table};
 use crate::view::form::{Form, finding};
 use crate::view::format::time;

@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
+use hookgate_control::RejectedDelivery;
 use maud::{Markup, html};
 
 use super::page_of;
 use crate::client::Result;
-use crate::model::{List, Rejection};
+use crate::model::List;
 use crate::view::components::{empty, field, pager, table};
 use crate::view::format::{sentence, time};
 use crate::view::layout::{Page, Reply};
@@ -22,7 +23,7 @@ const FINDINGS: [(&str, &str); 5] = [
 ];
 
 /// Returns what to check if the diagnosis has found no single change that would help.
-fn advice(rejection: &Rejection) -> &'static str {
+fn advice(rejection: &RejectedDelivery) -> &'static str {
     match (rejection.kind.as_str(), rejection.status) {
         ("missing-signature", _) => {
             "Check that the provider signs its webhooks, and that the source names this provider."
@@ -51,7 +52,7 @@ fn advice(rejection: &Rejection) -> &'static str {
     }
 }
 
-fn row(visit: &Visit, rejection: &Rejection) -> Markup {
+fn row(visit: &Visit, rejection: &RejectedDelivery) -> Markup {
     html! {
         tr {
             td.wide {
@@ -74,7 +75,7 @@ fn row(visit: &Visit, rejection: &Rejection) -> Markup {
     }
 }
 
-pub(super) fn rows(visit: &Visit, rejections: &[Rejection]) -> Markup {
+pub(super) fn rows(visit: &Visit, rejections: &[RejectedDelivery]) -> Markup {
     let headings = ["Cause", "Response", "Source", "Received (UTC)"];
     table(
         &headings,
@@ -84,7 +85,8 @@ pub(super) fn rows(visit: &Visit, rejections: &[Rejection]) -> Markup {
 
 pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
     let filter = visit.fields.select(&["source"]);
-    let rejections: List<Rejection> = visit.get(&page_of(&visit, "/rejections", &filter)).await?;
+    let rejections: List<RejectedDelivery> =
+        visit.get(&page_of(&visit, "/rejections", &filter)).await?;
     let body = html! {
         form.filters role="search" {
             (field(&visit, "source", "Source", if visit.tenant.is_some() { "" } else { "tenant/source" }))

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use hookgate_control::Timestamp;
+use hookgate_control::{Replay, ReplayPreview, Timestamp};
 use maud::{Markup, html};
 use serde_json::json;
 
 use super::{event, events, page_of};
 use crate::client::Result;
-use crate::model::{List, Replay, ReplayPreview, TenantObject};
+use crate::model::{List, TenantObject};
 use crate::view::components::{
     action_button, badge, confirmation, empty, field, gaps, notice, pager, table,
 };
@@ -189,7 +189,7 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
                 div { dt { "Created (UTC)" } dd { (time(job.created_at)) } }
                 div { dt { "By" } dd { bdi { (job.created_by) } } }
                 @if !job.reason.is_empty() { div { dt { "Reason" } dd { bdi { (job.reason) } } } }
-                (conditions(job.filter.iter().filter_map(|(name, value)| Some((name.as_str(), value.as_deref()?)))))
+                (conditions(json!(job.filter).as_object().into_iter().flatten().filter_map(|(name, value)| Some((name.as_str(), value.as_str()?)))))
             }
         }
     };

@@ -3,18 +3,19 @@
 use std::sync::Arc;
 
 use axum::http::Method;
-use hookgate_control::Finding;
+use hookgate_control::{Backlog, TenantRouting};
+use hookgate_schema::{Patterns, RouteSettings, Unmatched};
 use maud::{Markup, html};
-use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::editor::{Draft, ObjectForm};
 use super::setup;
 use crate::client::{ApiCall, Problem, Result};
 use crate::form::{Input, InputKind, Section};
-use crate::model::{Backlog, List, TenantObject};
+use crate::model::{List, TenantObject};
 use crate::view::components::{empty, table};
 use crate::view::form::finding;
+use crate::view::format::api_name;
 use crate::view::layout::{Page, Reply};
 use crate::visit::{Visit, segment};
 
@@ -27,18 +28,6 @@ const SEEN_UNMATCHED: &str = "unmatched:seen";
 /// The value of [`SEEN_UNMATCHED`] for a tenant without a setting.
 const DEFAULT: &str = "default";
 
-#[derive(Deserialize)]
-struct TenantRouting {
-    settings: RoutingSettings,
-    defaults: RoutingSettings,
-    warnings: Vec<Finding>,
-}
-
-#[derive(Deserialize)]
-struct RoutingSettings {
-    unmatched: Option<String>,
-}
-
 fn patterns(setting: &Value) -> Vec<&str> {
     let all = setting
         .as_array()
@@ -46,30 +35,25 @@ fn patterns(setting: &Value) -> Vec<&str> {
     all.iter().filter_map(Value::as_str).collect()
 }
 
-fn row(visit: &Visit, route: &TenantObject, can_edit: bool) -> Markup {
-    let pattern = |setting: &Value| html! { @if setting.is_null() { span.muted { "Any" } } @else { @for pattern in patterns(setting) { code { bdi { (pattern) } } " " } } };
+fn row(visit: &Visit, route: &TenantObject<RouteSettings>, can_edit: bool) -> Markup {
+    let pattern = |setting: &Option<Patterns>| html! { @if let Some(all) = setting { @for pattern in all.as_slice() { code { bdi { (pattern) } } " " } } @else { span.muted { "Any" } } };
     html! {
         tr {
             td { @if can_edit { a href=(visit.link(&format!("/routes/{}/edit", segment(&route.name)))) { (route.name) } } @else { (route.name) } }
             td data-label="Source" { (pattern(&route.settings.source)) }
-            td data-label="Type" { (pattern(&route.settings.kind)) }
+            td data-label="Type" { (pattern(&route.settings.r#type)) }
             td.wide data-label="Filter" { @if let Some(when) = &route.settings.when { code { bdi { (when) } } } @else { span.muted { "None" } } }
-            td.wide data-label="To" { @if route.settings.to.is_empty() { span.badge.warn { "Dropped" } } @else { bdi { (route.settings.to.join(", ")) } } }
+            td.wide data-label="To" { @if route.settings.destinations().is_empty() { span.badge.warn { "Dropped" } } @else { bdi { (route.settings.destinations().join(", ")) } } }
         }
     }
 }
 
 pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
-    let routes: List<TenantObject> = visit.get("/routes").await?;
+    let routes: List<TenantObject<RouteSettings>> = visit.get("/routes").await?;
     let (can_edit, steps) = (visit.can_edit().await, setup::steps(&visit).await);
     let routing: TenantRouting = visit.get("/routing").await?;
-    let unmatched = match routing
-        .settings
-        .unmatched
-        .or(routing.defaults.unmatched)
-        .as_deref()
-    {
-        Some("skip") => {
+    let unmatched = match routing.settings.unmatched.or(routing.defaults.unmatched) {
+        Some(Unmatched::Skip) => {
             "If its source has routes only for other types, it is skipped. If its source has no route, its key is parked."
         }
         _ => "If none matches, its key is parked.",
@@ -154,12 +138,12 @@ impl ObjectForm for RouteForm {
         let unmatched = format!(
             "For the types that no route of a source selects: skip records them as filtered, and park blocks their keys until \
              you add a route and retry. This applies to all routes of the tenant. The default is {}.",
-            routing.defaults.unmatched.unwrap_or_default()
+            api_name(routing.defaults.unmatched)
         );
         draft.settings["unmatched"] = json!(routing.settings.unmatched);
         draft.seen = vec![(
             SEEN_UNMATCHED,
-            routing.settings.unmatched.unwrap_or_else(|| DEFAULT.into()),
+            routing.settings.unmatched.map_or(DEFAULT.into(), api_name),
         )];
         draft.sections = vec![Section::open([
             Input::new(&["source"], "Source", InputKind::List).help("The name of a source, in which * matches any text. Separate several with commas, or leave it empty for all sources."),

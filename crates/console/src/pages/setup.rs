@@ -1,5 +1,6 @@
 //! Leads through the steps that a new tenant needs before its first event.
 
+use hookgate_schema::RouteSettings;
 use maud::{Markup, html};
 use serde::de::IgnoredAny;
 
@@ -31,12 +32,12 @@ pub(super) async fn after_destination(visit: &Visit) -> Option<Markup> {
     if let Some(steps) = steps(visit).await {
         return Some(steps);
     }
-    let routes: List<TenantObject> = visit.get("/routes").await.ok()?;
+    let routes: List<TenantObject<RouteSettings>> = visit.get("/routes").await.ok()?;
     let names = [visit.object.clone(), format!("{tenant}/{}", visit.object)];
     let is_used = routes
         .items
         .iter()
-        .flat_map(|route| &route.settings.to)
+        .flat_map(|route| route.settings.destinations())
         .any(|name| names.contains(name));
     (!is_used).then(|| html! {
         div.notice.warn { p { strong { "No route uses this destination." } " " a href=(visit.link("/routes")) { "Go to the routes" } } }

@@ -2,25 +2,28 @@
 
 use std::sync::Arc;
 
+use hookgate_control::{Event, ManagedBy, RejectedDelivery};
+use hookgate_schema::SourceSettings;
+use hookgate_schema::api::Secret;
 use maud::{Markup, html};
 
 use super::source_form::{label, provider, provider_notes};
 use super::{events, rejections};
 use crate::client::Result;
-use crate::model::{Event, List, Rejection, SecretValue, SourceSettings, TenantObject};
+use crate::model::{List, TenantObject};
 use crate::view::components::empty;
 use crate::view::format::time;
 use crate::view::layout::{Page, Reply};
 use crate::visit::{Visit, segment, with_query};
 
-fn secret_state(values: &[SecretValue]) -> Markup {
+fn secret_state(values: &[Secret]) -> Markup {
     html! {
         @if values.is_empty() { "Not set" }
         @for value in values {
-            div { @match (&value.reference, value.expires_at) {
-                (Some(reference), _) => { "Read from " code { (reference) } },
-                (None, Some(end)) => { "A previous value is accepted until " (time(end)) " UTC" },
-                (None, None) => "Stored",
+            div { @match (value, value.expires_at()) {
+                (Secret::Reference(secret), _) => { "Read from " code { (secret.reference) } },
+                (_, Some(end)) => { "A previous value is accepted until " (time(end)) " UTC" },
+                (_, None) => "Stored",
             } }
         }
     }
@@ -30,7 +33,8 @@ fn secret_state(values: &[SecretValue]) -> Markup {
 async fn deliveries(visit: &Visit) -> Result<Markup> {
     let query = [("source", visit.object.as_str()), ("limit", "5")];
     let accepted: List<Event> = visit.get(&with_query("/events", &query)).await?;
-    let mut rejected: List<Rejection> = visit.get(&with_query("/rejections", &query)).await?;
+    let mut rejected: List<RejectedDelivery> =
+        visit.get(&with_query("/rejections", &query)).await?;
     let latest = accepted.items.first().map(|event| event.received_at);
     rejected
         .items
@@ -48,13 +52,13 @@ async fn deliveries(visit: &Visit) -> Result<Markup> {
 pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
     let path = format!("/sources/{}", segment(&visit.object));
     let source: TenantObject<SourceSettings> = visit.get(&path).await?;
-    let (provider, deliveries) = (
-        provider(&visit, &source.settings.plugin).await,
-        deliveries(&visit).await,
-    );
+    let plugin = source.settings.plugin.unwrap_or_default();
+    let secrets = source.settings.secrets.unwrap_or_default();
+    let provider = provider(&visit, &plugin).await;
+    let deliveries = deliveries(&visit).await;
     let (url, can_edit) = (
         visit.link(&path),
-        visit.can_act() && source.managed_by == "api",
+        visit.can_act() && source.managed_by == ManagedBy::Api,
     );
     let body = html! {
         div.columns {
@@ -64,9 +68,9 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
                 @match &provider { Ok(provider) => div.muted { (provider_notes(provider)) }, Err(problem) => (problem) }
             }
             dl.card.facts {
-                div.whole { dt { "Provider" } dd { bdi { (source.settings.plugin) } } }
+                div.whole { dt { "Provider" } dd { bdi { (plugin) } } }
                 @for secret in provider.iter().flat_map(|provider| &provider.secrets) {
-                    @let values = source.settings.secrets.get(&secret.name).map_or(&[][..], Vec::as_slice);
+                    @let values = secrets.get(&secret.name).map_or(&[][..], Vec::as_slice);
                     div.whole {
                         dt { (label(&secret.name)) }
                         dd.row {

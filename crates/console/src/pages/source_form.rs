@@ -3,6 +3,8 @@
 use std::sync::Arc;
 
 use axum::http::Method;
+use hookgate_control::{Provider, ProviderOption, ProviderSecret};
+use hookgate_schema::SourceSettings;
 use maud::{Markup, html};
 use serde::de::IgnoredAny;
 use serde_json::json;
@@ -10,7 +12,7 @@ use serde_json::json;
 use super::editor::{self, Draft, ObjectForm};
 use crate::client::{ApiCall, Problem, Result};
 use crate::form::{Input, InputKind, SecretInput, Section};
-use crate::model::{List, Provider, ProviderField, SourceSettings, TenantObject};
+use crate::model::{List, TenantObject};
 use crate::view::components::{empty, field};
 use crate::view::form::Form;
 use crate::view::format::sentence;
@@ -81,8 +83,8 @@ pub(super) fn label(name: &str) -> String {
         .to_owned()
 }
 
-fn secret_input(path: &[&str], secret: &ProviderField) -> Input {
-    let is_multiline = secret.kind.as_deref() == Some("public-key");
+fn secret_input(path: &[&str], secret: &ProviderSecret) -> Input {
+    let is_multiline = secret.kind == "public-key";
     let kind = InputKind::Secret(SecretInput {
         is_list: true,
         is_multiline,
@@ -93,7 +95,7 @@ fn secret_input(path: &[&str], secret: &ProviderField) -> Input {
         .required(secret.required)
 }
 
-fn option_input(option: &ProviderField) -> Input {
+fn option_input(option: &ProviderOption) -> Input {
     Input::new(
         &["options", &option.name],
         &label(&option.name),
@@ -230,7 +232,8 @@ fn source_path(visit: &Visit) -> String {
 async fn rotation_page(visit: &Visit, problem: Option<&Problem>) -> Result<Reply> {
     visit.require(visit.can_act())?;
     let source: TenantObject<SourceSettings> = visit.get(&source_path(visit)).await?;
-    let secrets = provider(visit, &source.settings.plugin).await?.secrets;
+    let plugin = source.settings.plugin.unwrap_or_default();
+    let secrets = provider(visit, &plugin).await?.secrets;
     let secret = secrets
         .iter()
         .find(|secret| visit.fields.get("secret") == Some(&secret.name));

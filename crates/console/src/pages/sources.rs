@@ -2,17 +2,19 @@
 
 use std::sync::Arc;
 
+use hookgate_control::{Health, LatestResults};
+use hookgate_schema::SourceSettings;
 use maud::{Markup, html};
 
 use super::setup;
 use crate::client::Result;
-use crate::model::{Health, LatestResults, List, TenantObject};
+use crate::model::{List, TenantObject};
 use crate::view::components::{badge, empty, table};
 use crate::view::format::ago;
 use crate::view::layout::{Page, Reply};
 use crate::visit::{Visit, segment, with_query};
 
-fn row(visit: &Visit, source: &TenantObject, health: Option<&Health>) -> Markup {
+fn row(visit: &Visit, source: &TenantObject<SourceSettings>, health: Option<&Health>) -> Markup {
     let search = |path| with_query(&visit.link(path), &[("source", &source.name)]);
     let latest = health.map(|health| {
         let found = health
@@ -38,7 +40,7 @@ fn row(visit: &Visit, source: &TenantObject, health: Option<&Health>) -> Markup 
 }
 
 pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
-    let sources: List<TenantObject> = visit.get("/sources").await?;
+    let sources: List<TenantObject<SourceSettings>> = visit.get("/sources").await?;
     let health: Result<Health> = visit.get("/health").await;
     let body = html! {
         @if let Err(problem) = &health { (problem) }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use axum::http::Method;
+use hookgate_control::{ManagedBy, Tenant};
 use maud::html;
 use serde::de::IgnoredAny;
 use serde_json::json;
@@ -10,7 +11,6 @@ use serde_json::json;
 use super::editor;
 use crate::client::{ApiCall, Problem, Result};
 use crate::form::{Input, Section};
-use crate::model::Tenant;
 use crate::view::components::{action_button, badge, confirmation, notice};
 use crate::view::form::Form;
 use crate::view::layout::{Page, Reply};
@@ -47,7 +47,7 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
     let (tenant, etag): (Tenant, _) = visit.send(ApiCall::new(Method::GET, "")).await?;
     // Otherwise "Pause" on an outdated page would enable a tenant that has been disabled since.
     let seen = [("etag", etag.as_str())];
-    let (url, state) = (visit.link("/settings"), tenant.state.as_str());
+    let (url, state) = (visit.link("/settings"), tenant.state.name());
     let meaning = match state {
         "active" => "Events are accepted and delivered.",
         "paused" => "Events are accepted, and wait until the tenant is resumed.",
@@ -57,7 +57,7 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
         _ => "The tenant has been deleted. Its name stays reserved for some time.",
     };
     let body = html! {
-        @if tenant.managed_by == "file" { (notice("warn", "the configuration file defines this tenant", Some("change it there"))) }
+        @if tenant.managed_by == ManagedBy::File { (notice("warn", "the configuration file defines this tenant", Some("change it there"))) }
         section.card { h2 { "State" } (badge(state)) " " (meaning) }
     };
     let delete = html! {
@@ -67,7 +67,7 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
         }
     };
     let actions = html! {
-        @if tenant.managed_by == "api" && !state.starts_with("delet") {
+        @if tenant.managed_by == ManagedBy::Api && !state.starts_with("delet") {
             @if state == "active" { (action_button(&url, "paused", "Pause", "", &seen)) } @else { (action_button(&url, "active", "Resume", "primary", &seen)) }
             @if state != "disabled" {
                 (confirmation("Disable", "Providers will get 404, after which many of them do not retry.", action_button(&url, "disabled", "Disable the tenant", "danger", &[])))

@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
+use hookgate_control::{ManagedBy, Tenant};
 use maud::html;
 
 use super::setup;
 use crate::client::Result;
-use crate::model::{List, Tenant};
+use crate::model::List;
 use crate::view::components::{badge, empty, field, pager, table};
 use crate::view::format::ago;
 use crate::view::layout::{Page, Reply};
@@ -47,8 +48,8 @@ pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
         @for tenant in &tenants.items {
             tr {
                 td { a href=(link(Some(&tenant.name), "")) { (tenant.name) } }
-                td data-label="State" { (badge(&tenant.state)) }
-                td data-label="Defined in" { @if tenant.managed_by == "file" { "The configuration file" } @else { "The API" } }
+                td data-label="State" { (badge(tenant.state.name())) }
+                td data-label="Defined in" { @if tenant.managed_by == ManagedBy::File { "The configuration file" } @else { "The API" } }
                 td data-label="Last change" { @if tenant.updated_at.is_some() { (ago(tenant.updated_at, visit.now)) } }
             }
         }

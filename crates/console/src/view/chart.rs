@@ -1,9 +1,9 @@
 //! Draws charts as SVG. The drawing stretches to its container, so its labels are HTML.
 
+use hookgate_control::{Activity, ActivityCounts, QueueStatus};
 use maud::{Markup, html};
 
 use super::format::{number, time_part};
-use crate::model::{Activity, Counts, Queue};
 
 /// The height of a drawing, and the width of one step, in the drawing's units.
 const HEIGHT: u64 = 1000;
@@ -14,7 +14,7 @@ pub(crate) struct Series {
     pub label: &'static str,
     /// The class that sets the colour.
     pub class: &'static str,
-    pub value: fn(&Counts) -> Option<u64>,
+    pub value: fn(&ActivityCounts) -> Option<u64>,
 }
 
 pub(crate) struct Chart {
@@ -32,17 +32,17 @@ fn axis_top(largest: u64) -> u64 {
 }
 
 impl Chart {
-    fn values<'a>(&'a self, counts: &'a Counts) -> impl Iterator<Item = u64> + 'a {
+    fn values<'a>(&'a self, counts: &'a ActivityCounts) -> impl Iterator<Item = u64> + 'a {
         self.series
             .iter()
             .map(|series| (series.value)(counts).unwrap_or(0))
     }
 
-    fn text(&self, series: &Series, counts: &Counts) -> String {
+    fn text(&self, series: &Series, counts: &ActivityCounts) -> String {
         (series.value)(counts).map_or_else(|| "–".to_owned(), self.format)
     }
 
-    fn describe(&self, counts: &Counts) -> String {
+    fn describe(&self, counts: &ActivityCounts) -> String {
         let parts: Vec<_> = self
             .series
             .iter()
@@ -51,7 +51,7 @@ impl Chart {
         parts.join(", ")
     }
 
-    fn bar(&self, x: u64, counts: &Counts, top: u64) -> Markup {
+    fn bar(&self, x: u64, counts: &ActivityCounts, top: u64) -> Markup {
         let mut y = HEIGHT;
         // A single failure among thousands of events stays visible.
         let parts = self.series.iter().zip(self.values(counts)).filter(|(_, value)| *value > 0).map(|(series, value)| {
@@ -63,7 +63,7 @@ impl Chart {
     }
 
     /// Returns a path that is interrupted where there is no value. A lone value is a dot.
-    fn line(series: &Series, steps: &[Counts], top: u64) -> String {
+    fn line(series: &Series, steps: &[ActivityCounts], top: u64) -> String {
         let mut is_joined = false;
         let points = (0..).zip(steps).filter_map(|(index, counts)| {
             let value = (series.value)(counts);
@@ -94,7 +94,8 @@ impl Chart {
         let is_long = steps
             .last()
             .is_some_and(|last| last.start.0 - activity.total.start.0 > 86_400_000);
-        let label = |counts: &Counts| time_part(counts.start, if is_long { 5..16 } else { 11..16 });
+        let label =
+            |counts: &ActivityCounts| time_part(counts.start, if is_long { 5..16 } else { 11..16 });
         html! {
             section.card.chart {
                 h2 { (self.title) }
@@ -125,7 +126,7 @@ impl Chart {
 }
 
 /// Draws the queue's depth on a scale that ends a little after the high water mark.
-pub(crate) fn queue_gauge(queue: &Queue) -> Markup {
+pub(crate) fn queue_gauge(queue: &QueueStatus) -> Markup {
     let end = u128::from(queue.high_water.max(1)) * 11 / 10;
     let x = |depth: u64| (u128::from(depth) * 1000 / end).min(1000);
     let depth = queue.depth.unwrap_or(0);

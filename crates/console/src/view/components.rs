@@ -1,10 +1,10 @@
 //! Small pieces of markup that several pages use.
 
+use hookgate_control::Gap;
 use maud::{Markup, Render, html};
 
 use super::format::{sentence, time};
 use crate::client::Problem;
-use crate::model::Gap;
 use crate::visit::{Visit, with_query};
 
 /// Shows a state, in a colour that depends on its name.

@@ -82,6 +82,11 @@ pub(crate) fn sentence(message: &str) -> String {
     text
 }
 
+/// Returns the name that the API gives a value of an enum, or an empty string for `None`.
+pub(crate) fn api_name(value: impl serde::Serialize) -> String {
+    serde_json::json!(value).as_str().unwrap_or_default().into()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

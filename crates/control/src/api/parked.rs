@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use axum::http::StatusCode;
 use axum::response::Response;
+use hookgate_schema::api::NumberOrText;
 use serde::Deserialize;
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
@@ -18,7 +19,6 @@ use super::scoped::Scoped;
 use super::state::ApiState;
 use crate::host::Host;
 use crate::host::delivery::{ParkedAction, ParkedPage, ParkedRequest};
-use crate::model::NumberOrText;
 use crate::operations::call::Call;
 use crate::operations::scope::{TenantScope, check_terms};
 use crate::problem::ApiResult;

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use hookgate_schema::RouteSettings;
 use tokio::time::timeout;
 
 use super::state::ApiState;
-use crate::model::route::RouteSettings;
 use crate::operations::Control;
 use crate::operations::call::{Call, Outcome};
 use crate::problem::{ApiResult, Finding};

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use axum::http::StatusCode;
 use axum::response::Response;
 use hookgate_history::held_backlog;
+use hookgate_schema::api::Timestamp;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
@@ -18,7 +19,6 @@ use super::state::ApiState;
 use crate::host::delivery::QueueStatus;
 use crate::operations::activity::{self, Activity, Health, MAX_LISTED, Period};
 use crate::problem::ApiResult;
-use crate::time::Timestamp;
 
 pub(super) fn routes() -> OpenApiRouter<Arc<ApiState>> {
     OpenApiRouter::new()
@@ -40,16 +40,16 @@ struct PeriodParameter {
 }
 
 /// The events that wait for a destination.
-#[derive(Serialize, ToSchema)]
-struct Backlog {
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct Backlog {
     /// Missing for a global destination.
-    tenant: Option<String>,
+    pub tenant: Option<String>,
     /// The destination's full name. The events of a paused tenant wait in `TENANT/(held)`.
-    name: String,
+    pub name: String,
     /// The number of events, without the parked ones.
-    events: u64,
+    pub events: u64,
     /// The start of the destination's pause.
-    paused_since: Option<Timestamp>,
+    pub paused_since: Option<Timestamp>,
 }
 
 /// The backlogs of several destinations. They can be 2 seconds old.

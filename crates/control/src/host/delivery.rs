@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use async_trait::async_trait;
 use hookgate_config::problem::Problem;
+use hookgate_schema::api::Timestamp;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::preview::{EventPreview, PreviewInput};
 use crate::model::document::TenantConfig;
-use crate::time::Timestamp;
 
 /// The reason why an operation on destinations or parked keys failed.
 #[derive(Debug, Clone)]
@@ -63,7 +63,7 @@ pub trait DeliveryHost {
 }
 
 /// The depth of the queue, and the marks from which it limits new events.
-#[derive(Debug, Clone, Default, Serialize, ToSchema)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
 pub struct QueueStatus {
     /// The number of messages. Missing if it has not been read recently.
     pub depth: Option<u64>,
@@ -72,9 +72,9 @@ pub struct QueueStatus {
     /// The depth from which new events get 429.
     pub high_water: u64,
     /// `open`, `shared` or `full`. This also reflects the gateway's own load.
-    pub pressure: &'static str,
+    pub pressure: String,
     /// Set while this gateway rejects events because a disk is full.
-    pub disk_problem: Option<&'static str>,
+    pub disk_problem: Option<String>,
     /// The number of events that wait in the spill. Missing without a payload store.
     pub spilled_events: Option<u64>,
     /// How long the oldest of them has waited.
@@ -82,7 +82,7 @@ pub struct QueueStatus {
 }
 
 /// The state of a destination, which all workers share.
-#[derive(Debug, Clone, Default, Serialize, ToSchema)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
 pub struct DestinationStatus {
     /// Whether an operator or a 410 response has paused the destination.
     pub paused: bool,
@@ -95,7 +95,7 @@ pub struct DestinationStatus {
 }
 
 /// The result of sending a sample event.
-#[derive(Debug, Clone, Default, Serialize, ToSchema)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
 pub struct TestResult {
     /// Whether the destination accepted the event.
     pub delivered: bool,
@@ -167,7 +167,7 @@ pub struct ParkedPage {
 }
 
 /// An ordering key whose events wait for a person.
-#[derive(Debug, Clone, Serialize, ToSchema)]
+#[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
 pub struct ParkedKey {
     /// The message group.
     pub key: String,
@@ -184,12 +184,12 @@ pub struct ParkedKey {
     /// Its first events, in order. Only a request for one key returns more than one, or their bodies.
     pub events: Vec<ParkedEvent>,
     /// The items that `skip` has removed from the first event. Their destinations still get its other items.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub skipped_items: Vec<SkippedItem>,
 }
 
 /// One item of an event that a transform has split.
-#[derive(Debug, Clone, Serialize, ToSchema)]
+#[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
 pub struct SkippedItem {
     /// The destination at which the item failed.
     pub destination: String,
@@ -200,7 +200,7 @@ pub struct SkippedItem {
 }
 
 /// An event of a parked key.
-#[derive(Debug, Clone, Default, Serialize, ToSchema)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
 pub struct ParkedEvent {
     /// The `ce-id`.
     pub id: String,

@@ -1,10 +1,10 @@
 //! The input and the result of a preview, which shows how an event would be delivered.
 
 use hookgate_message::Message;
+use hookgate_schema::api::HIDDEN;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::model::destination::HIDDEN;
 use crate::model::document::TenantConfig;
 
 /// A stored event to preview.

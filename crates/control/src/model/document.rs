@@ -3,16 +3,13 @@
 use std::collections::{BTreeMap, HashSet};
 
 use hookgate_config::secret::SecretRef;
+use hookgate_schema::api::{ApiValue as _, Secret, SecretReference};
+use hookgate_schema::{DestinationSettings, Limits, RouteSettings, SourceSettings, Unmatched};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use zeroize::Zeroizing;
+use zeroize::{Zeroize as _, Zeroizing};
 
-use super::destination::DestinationSettings;
-use super::limits::Limits;
-use super::route::{RouteSettings, Unmatched};
-use super::secret::{Secret, SecretReference, SecretValues};
-use super::source::SourceSettings;
 use super::to_json;
 
 /// The settings and secrets of one tenant. The store holds them as encrypted JSON.
@@ -27,6 +24,16 @@ pub struct TenantDocument {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) unmatched: Option<Unmatched>,
     pub(crate) secrets: SecretValues,
+}
+
+/// The values of a tenant's secrets, by id.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct SecretValues(pub BTreeMap<String, String>);
+
+impl Drop for SecretValues {
+    fn drop(&mut self) {
+        self.0.values_mut().for_each(String::zeroize);
+    }
 }
 
 /// A tenant in the form of a configuration file.

@@ -1,10 +1,10 @@
 //! The states of a tenant.
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 /// The state of a tenant.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum TenantState {
     /// Events are accepted and delivered.
@@ -28,7 +28,8 @@ impl TenantState {
         Self::Deleted,
     ];
 
-    pub(crate) fn name(self) -> &'static str {
+    /// Returns the name in the API and in the store.
+    pub fn name(self) -> &'static str {
         match self {
             Self::Active => "active",
             Self::Paused => "paused",

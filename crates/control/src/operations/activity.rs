@@ -1,6 +1,7 @@
 //! The counts of deliveries and attempts over time, and the latest results at sources and destinations.
 
 use hookgate_history::{self as history, Counts, Endpoint, EndpointHealth, HistoryStore};
+use hookgate_schema::api::Timestamp;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -8,7 +9,6 @@ use super::Control;
 use super::events::{Gap, gaps};
 use super::scope::TenantScope;
 use crate::problem::ApiResult;
-use crate::time::Timestamp;
 
 /// The maximum number of tenants' sources, destinations or backlogs in a list for all tenants.
 pub(crate) const MAX_LISTED: usize = 50;
@@ -27,56 +27,67 @@ pub(crate) enum Period {
 }
 
 /// The counts from one time on. An event is delivered once for each of its destinations. Replays do not count.
-#[derive(Serialize, ToSchema)]
-struct ActivityCounts {
-    start: Timestamp,
-    accepted: u64,
-    duplicate: u64,
-    rejected: u64,
-    delivered: u64,
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct ActivityCounts {
+    /// The start of the period.
+    pub start: Timestamp,
+    /// The number of accepted events.
+    pub accepted: u64,
+    /// The number of duplicates.
+    pub duplicate: u64,
+    /// The number of rejected deliveries.
+    pub rejected: u64,
+    /// The number of successful attempts.
+    pub delivered: u64,
     /// The number of attempts that failed.
-    failed: u64,
+    pub failed: u64,
     /// The median time from arrival to delivery. It is an estimate, within a factor of two.
-    latency_p50_ms: Option<u64>,
+    pub latency_p50_ms: Option<u64>,
     /// The 95th percentile of that time.
-    latency_p95_ms: Option<u64>,
+    pub latency_p95_ms: Option<u64>,
 }
 
 /// The counts of a period. Each process adds its own every 5 seconds.
-#[derive(Serialize, ToSchema)]
-pub(crate) struct Activity {
-    total: ActivityCounts,
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct Activity {
+    /// The counts of the whole period.
+    pub total: ActivityCounts,
     /// The steps of the period, oldest first. The last has not ended.
-    steps: Vec<ActivityCounts>,
-    gaps: Vec<Gap>,
+    pub steps: Vec<ActivityCounts>,
+    /// The periods for which the history may be incomplete.
+    pub gaps: Vec<Gap>,
 }
 
 /// The latest results at a source or a destination.
-#[derive(Serialize, ToSchema)]
-struct LatestResults {
+#[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
+pub struct LatestResults {
     /// Missing for a global destination.
-    tenant: Option<String>,
+    pub tenant: Option<String>,
     /// A source's name, or a destination's full name.
-    name: String,
+    pub name: String,
     /// Whether the latest delivery or attempt failed.
-    failing: bool,
+    pub failing: bool,
     /// Whether the latest attempt left the circuit open at its worker, which then only sends probes.
-    circuit_open: bool,
-    succeeded_at: Option<Timestamp>,
-    failed_at: Option<Timestamp>,
+    pub circuit_open: bool,
+    /// The time of the latest success.
+    pub succeeded_at: Option<Timestamp>,
+    /// The time of the latest failure.
+    pub failed_at: Option<Timestamp>,
     /// For a source: the `kind` of the latest rejection.
-    cause: Option<String>,
+    pub cause: Option<String>,
     /// For a destination: the HTTP status of the latest failure.
-    status: Option<u16>,
+    pub status: Option<u16>,
     /// For a destination: the `delivery` of the event that failed last.
-    delivery: Option<String>,
+    pub delivery: Option<String>,
 }
 
 /// The sources and destinations that have had a delivery or an attempt.
-#[derive(Serialize, ToSchema)]
-pub(crate) struct Health {
-    sources: Vec<LatestResults>,
-    destinations: Vec<LatestResults>,
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct Health {
+    /// The results of the sources.
+    pub sources: Vec<LatestResults>,
+    /// The results of the destinations.
+    pub destinations: Vec<LatestResults>,
 }
 
 impl From<EndpointHealth> for LatestResults {

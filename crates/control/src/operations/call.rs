@@ -3,7 +3,7 @@
 use axum::http::StatusCode;
 use data_encoding::HEXLOWER;
 use ring::digest::{SHA256, digest};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::access::Actor;
@@ -59,10 +59,12 @@ pub(super) fn etag(value: &impl Serialize) -> String {
 }
 
 /// Where a tenant is defined. The API cannot change a tenant of the file.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum ManagedBy {
+pub enum ManagedBy {
+    /// The management API.
     Api,
+    /// The configuration file.
     File,
 }
 

@@ -6,24 +6,32 @@ use data_encoding::BASE64;
 use hookgate_config::units::{Moment, Period};
 use hookgate_history::{self as history, EventSummary, Filter, HistoryStore, Order, State};
 use hookgate_message::Message;
+use hookgate_schema::api::Timestamp;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use uuid::Uuid;
 
 use super::scope::{TenantScope, check_terms};
 use crate::problem::{ApiError, ApiResult, Finding};
-use crate::time::{self, SearchTime, Timestamp};
+use crate::time::{self, SearchTime};
 
 /// The state of an event at a destination.
-#[derive(Clone, Copy, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum EventState {
+pub enum EventState {
+    /// The event is in the queue.
     Queued,
+    /// The event waits for an attempt.
     Waiting,
+    /// The destination accepted the event.
     Delivered,
+    /// The event was excluded from delivery.
     Filtered,
+    /// The event's key is parked.
     Parked,
+    /// The event was dropped.
     Dropped,
+    /// The event was handed over to another destination.
     Rerouted,
 }
 
@@ -51,7 +59,7 @@ convert_states!(State => EventState, EventState => State);
 #[derive(Default, Serialize, Deserialize, ToSchema, utoipa::IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
-pub(crate) struct EventFilter {
+pub struct EventFilter {
     /// The name of the source.
     source: Option<String>,
     /// The event type. A `*` at the end matches any text.
@@ -84,7 +92,7 @@ impl EventFilter {
     }
 
     /// Returns the warnings about the period.
-    pub fn warnings(&self, now: u64) -> Vec<Finding> {
+    pub(crate) fn warnings(&self, now: u64) -> Vec<Finding> {
         [("since", &self.since), ("until", &self.until)]
             .into_iter()
             .filter_map(|(field, end)| time::warning(field, Moment::warning(end.as_ref()?.text()?)))
@@ -92,7 +100,7 @@ impl EventFilter {
             .collect()
     }
 
-    pub fn within(self, scope: &TenantScope, now: u64) -> ApiResult<Filter> {
+    pub(crate) fn within(self, scope: &TenantScope, now: u64) -> ApiResult<Filter> {
         let Period { since, until } = self.period(now);
         check_terms([
             ("source", &self.source),
@@ -155,28 +163,35 @@ impl From<Filter> for EventFilter {
 }
 
 /// An event and its states.
-#[derive(Serialize, ToSchema)]
-pub(crate) struct Event {
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct Event {
     /// The id of the delivery that queued the event, by which its timeline is read.
-    delivery: String,
-    received_at: Timestamp,
-    tenant: String,
-    source: String,
+    pub delivery: String,
+    /// The time of arrival.
+    pub received_at: Timestamp,
+    /// The tenant's name.
+    pub tenant: String,
+    /// The source's name.
+    pub source: String,
+    /// The event type.
     #[serde(rename = "type")]
-    kind: String,
+    pub kind: String,
     /// The `ce-id`.
-    id: String,
-    provider_id: String,
+    pub id: String,
+    /// The provider's id of the event.
+    pub provider_id: String,
     /// The ordering key.
-    key: Option<String>,
+    pub key: Option<String>,
     /// The message group, which is the `key` of parked keys.
-    group: String,
-    idempotency_key: String,
-    body_bytes: u64,
+    pub group: String,
+    /// The key that all copies of the event share.
+    pub idempotency_key: String,
+    /// The size of the body.
+    pub body_bytes: u64,
     /// The state of the event as a whole. It is missing if only destinations that the token does not see have the event.
-    state: Option<EventState>,
+    pub state: Option<EventState>,
     /// The state at each destination. A tenant's own is named `TENANT/NAME`.
-    destinations: BTreeMap<String, EventState>,
+    pub destinations: BTreeMap<String, EventState>,
 }
 
 /// Removes the tenant from `TENANT/SOURCE`.
@@ -191,7 +206,7 @@ fn tenant_name(source: &str) -> String {
 
 impl Event {
     /// `visible` is the result of [`TenantScope::visible`].
-    pub fn of(mut event: EventSummary, visible: Option<&[String]>) -> Self {
+    pub(crate) fn of(mut event: EventSummary, visible: Option<&[String]>) -> Self {
         let mut state = Some(event.state);
         if let Some(visible) = visible.filter(|_| !event.destinations.is_empty()) {
             event.destinations.retain(|name, _| visible.contains(name));
@@ -218,10 +233,12 @@ impl Event {
 }
 
 /// A period for which the history may be incomplete, because its store was unavailable.
-#[derive(Serialize, ToSchema)]
-pub(crate) struct Gap {
-    start: Timestamp,
-    end: Timestamp,
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct Gap {
+    /// The start of the period.
+    pub start: Timestamp,
+    /// The end of the period.
+    pub end: Timestamp,
 }
 
 pub(super) fn gaps(gaps: &[history::Gap]) -> Vec<Gap> {
@@ -246,31 +263,35 @@ pub(crate) struct EventList {
 }
 
 /// Everything that is stored about an event.
-#[derive(Serialize, ToSchema)]
-pub(crate) struct Timeline {
-    tenant: String,
-    source: String,
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct Timeline {
+    /// The tenant's name.
+    pub tenant: String,
+    /// The source's name.
+    pub source: String,
     /// Missing if only duplicates or rejections are stored.
-    event: Option<Event>,
+    pub event: Option<Event>,
     /// Missing if the source has `store_bodies = false`.
-    request: Option<StoredRequest>,
+    pub request: Option<StoredRequest>,
     /// The deliveries, attempts and changes of state, oldest first.
-    entries: Vec<TimelineEntry>,
-    gaps: Vec<Gap>,
+    pub entries: Vec<TimelineEntry>,
+    /// The periods for which the history may be incomplete.
+    pub gaps: Vec<Gap>,
 }
 
 /// The provider's request, without tokens and signatures. All of it is untrusted text.
-#[derive(Serialize, ToSchema)]
-struct StoredRequest {
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct StoredRequest {
     /// The method, the path and the query.
-    line: String,
+    pub line: String,
     /// Each header as `NAME: VALUE`.
-    headers: Vec<String>,
-    flags: Vec<String>,
+    pub headers: Vec<String>,
+    /// The flags of the queue message.
+    pub flags: Vec<String>,
     /// The body, if it is UTF-8.
-    body: Option<String>,
+    pub body: Option<String>,
     /// Any other body.
-    body_base64: Option<String>,
+    pub body_base64: Option<String>,
 }
 
 impl From<history::Payload> for StoredRequest {
@@ -292,28 +313,31 @@ impl From<history::Payload> for StoredRequest {
 }
 
 /// A delivery, an attempt or a change of state.
-#[derive(Serialize, ToSchema)]
-pub(crate) struct TimelineEntry {
-    at: Timestamp,
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct TimelineEntry {
+    /// The time of the entry.
+    pub at: Timestamp,
     /// `received`, `queued`, `duplicate`, `rejected`, `delivered`, `failed`, `waiting`, `parked`, `dropped`, `rerouted`,
     /// `filtered`, `replayed`, `replay-skipped` or `replay-failed`.
-    kind: String,
+    pub kind: String,
     /// The id of the provider's delivery.
-    delivery: Option<String>,
+    pub delivery: Option<String>,
     /// The IP address from which the delivery came.
-    sender: Option<String>,
-    destination: Option<String>,
+    pub sender: Option<String>,
+    /// The destination's name.
+    pub destination: Option<String>,
     /// The replay job that made the attempt.
-    replay: Option<u64>,
+    pub replay: Option<u64>,
     /// The HTTP status of a rejection, or of an attempt's response.
-    status: Option<u16>,
-    latency_ms: Option<f64>,
+    pub status: Option<u16>,
+    /// The duration in milliseconds.
+    pub latency_ms: Option<f64>,
     /// The start of the response's body, or the reason.
-    detail: Option<String>,
+    pub detail: Option<String>,
 }
 
 impl TimelineEntry {
-    pub fn of(entry: history::TimelineEntry, scope: &TenantScope) -> Self {
+    pub(crate) fn of(entry: history::TimelineEntry, scope: &TenantScope) -> Self {
         // These details can name operators, other destinations, and the gateway's files or stores.
         let is_internal = match entry.what.as_str() {
             "rejected" => entry.status >= Some(500),
@@ -335,27 +359,29 @@ impl TimelineEntry {
 }
 
 /// A request that the gateway did not accept. Only a sample is stored during a flood.
-#[derive(Serialize, ToSchema)]
-pub(crate) struct RejectedDelivery {
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct RejectedDelivery {
     /// The id that the sender received in the `hookgate-delivery` header.
     pub delivery: String,
-    received_at: Timestamp,
+    /// The time of arrival.
+    pub received_at: Timestamp,
     /// The IP address from which the delivery came.
-    sender: Option<String>,
+    pub sender: Option<String>,
     /// Empty, like `source`, if the path matched no source.
-    tenant: String,
-    source: String,
+    pub tenant: String,
+    /// The source's name.
+    pub source: String,
     /// The HTTP status of the response.
-    status: u64,
+    pub status: u64,
     /// The class of the cause.
-    kind: String,
+    pub kind: String,
     /// The cause. A tenant token does not see the causes of server errors.
-    reason: Option<String>,
+    pub reason: Option<String>,
     /// The change to the source that would make the signature match.
-    hint: Option<String>,
+    pub hint: Option<String>,
     /// The other results of the diagnosis: `url`, `encoding`, `has_headers`, `near` and `odd_secret`, as in the log. A tenant
     /// token does not see the last two.
-    diagnosis: BTreeMap<String, String>,
+    pub diagnosis: BTreeMap<String, String>,
 }
 
 pub(crate) fn search(

@@ -2,6 +2,7 @@
 
 use hookgate_config::problem::KeyPath;
 use hookgate_config::units::unit_warning;
+use hookgate_schema::SourceSettings;
 use serde_json::Value;
 
 use super::Control;
@@ -12,7 +13,6 @@ use super::secrets::{self, Rotation};
 use super::tenants::Edit;
 use crate::access::{Actor, Role};
 use crate::model::document::TenantDocument;
-use crate::model::source::SourceSettings;
 use crate::model::{changed_fields, to_json};
 use crate::problem::{ApiError, ApiResult};
 use crate::store::audit::AuditRecord;

@@ -2,6 +2,7 @@
 
 use axum::http::StatusCode;
 use hookgate_config::problem::{Problem, Severity};
+use hookgate_schema::api::Timestamp;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -11,7 +12,6 @@ use crate::host::plugins::StagedPlugin;
 use crate::problem::{ApiError, ApiResult, Finding};
 use crate::store::ControlStore;
 use crate::store::plugins::{PluginVersion, digest_of};
-use crate::time::Timestamp;
 
 /// The maximum number of plugins. Every gateway compiles all of them when it starts.
 const MAX_PLUGINS: usize = 200;
@@ -20,14 +20,14 @@ const MAX_PLUGINS: usize = 200;
 const MAX_REPORTED: usize = 20;
 
 /// An uploaded plugin or preset.
-#[derive(Serialize, ToSchema)]
-pub(crate) struct Plugin {
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct Plugin {
     /// The value for a source's `plugin`.
-    name: String,
+    pub name: String,
     /// The version in use is first. The others follow from the most recently used.
-    versions: Vec<PluginVersion>,
+    pub versions: Vec<PluginVersion>,
     /// After a change with `force`: some of the sources that it broke.
-    warnings: Vec<Finding>,
+    pub warnings: Vec<Finding>,
 }
 
 /// The version to put in use again.

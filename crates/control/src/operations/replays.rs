@@ -5,14 +5,14 @@ use std::time::{Duration, Instant};
 use hookgate_history::{
     self as history, Filter, HistoryStore, MAX_PAGE, Order, ReplayOutcome, ReplayRequest,
 };
+use hookgate_schema::api::{NumberOrText, Timestamp};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::events::{Event, EventFilter, Gap, TimelineEntry, gaps};
 use super::scope::TenantScope;
-use crate::model::NumberOrText;
 use crate::problem::{ApiError, ApiResult, Finding};
-use crate::time::{JobRate, Timestamp};
+use crate::time::JobRate;
 
 /// The default rate, which is also the maximum for a tenant token.
 const RATE: u32 = 100;
@@ -57,61 +57,75 @@ impl ReplaySettings {
 }
 
 /// The events that a job would select now.
-#[derive(Serialize, ToSchema)]
-pub(crate) struct ReplayPreview {
-    events: u64,
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct ReplayPreview {
+    /// The number of selected events.
+    pub events: u64,
     /// The number of them that cannot be sent, because their bodies are not stored.
-    without_body: u64,
+    pub without_body: u64,
     /// False if there are more events than could be counted in 5 seconds.
-    is_complete: bool,
-    gaps: Vec<Gap>,
+    pub is_complete: bool,
+    /// The periods for which the history may be incomplete.
+    pub gaps: Vec<Gap>,
     /// The start of the filter's period, as an absolute time.
-    since: Option<Timestamp>,
+    pub since: Option<Timestamp>,
     /// The end of the filter's period, as an absolute time.
-    until: Option<Timestamp>,
+    pub until: Option<Timestamp>,
     /// Values in the request that may not mean what was intended. Missing if there are none.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<Finding>,
 }
 
 /// A replay job. An event counts once for each of its destinations.
-#[derive(Serialize, ToSchema)]
-pub(crate) struct Replay {
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct Replay {
+    /// The job's number.
     pub id: u64,
     /// `waiting` for a worker, `selecting`, `running`, `completed`, `failed` or `cancelled`.
-    state: &'static str,
-    created_at: Timestamp,
-    created_by: String,
-    reason: String,
-    filter: EventFilter,
-    to: Option<String>,
-    rate: u32,
-    new_key: bool,
+    pub state: String,
+    /// The time at which the job was created.
+    pub created_at: Timestamp,
+    /// The creator of the job.
+    pub created_by: String,
+    /// The reason that the creator gave.
+    pub reason: String,
+    /// The selection of events.
+    pub filter: EventFilter,
+    /// The destination. Without one, the current routes apply.
+    pub to: Option<String>,
+    /// The maximum number of events per second.
+    pub rate: u32,
+    /// Whether the events get new idempotency keys.
+    pub new_key: bool,
     /// The number of events that have been selected.
-    total: u64,
+    pub total: u64,
     /// The numbers of events that were `delivered`, were `skipped` as already processed, have `failed`, are `blocked` behind a
     /// failure, are `missing` their bodies, or are `unrouted`.
-    counts: std::collections::BTreeMap<String, u64>,
+    pub counts: std::collections::BTreeMap<String, u64>,
     /// Some of the paused or failing destinations for which the job waits.
-    waiting_for: Vec<String>,
-    cancelled_at: Option<Timestamp>,
-    finished_at: Option<Timestamp>,
+    pub waiting_for: Vec<String>,
+    /// The time at which the job was cancelled.
+    pub cancelled_at: Option<Timestamp>,
+    /// The time at which the job ended.
+    pub finished_at: Option<Timestamp>,
     /// Up to 20 of the events at which the job has stopped a key. A list of jobs omits them.
-    failures: Option<Vec<ReplayFailure>>,
+    pub failures: Option<Vec<ReplayFailure>>,
     /// The gaps in the period of the filter. A list of jobs omits them.
-    gaps: Option<Vec<Gap>>,
+    pub gaps: Option<Vec<Gap>>,
     /// Values in the request that may not mean what was intended. Missing if there are none.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<Finding>,
 }
 
 /// The event at which a job has stopped a key.
-#[derive(Serialize, ToSchema)]
-struct ReplayFailure {
-    destination: String,
-    event: Event,
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct ReplayFailure {
+    /// The destination's name.
+    pub destination: String,
+    /// The event that failed.
+    pub event: Event,
     /// The job's last attempt.
-    attempt: Option<TimelineEntry>,
+    pub attempt: Option<TimelineEntry>,
 }
 
 impl Replay {
@@ -120,7 +134,7 @@ impl Replay {
             |outcome: ReplayOutcome| (outcome.name().to_owned(), job.progress.counts.get(outcome));
         Self {
             id: job.id,
-            state: job.state(now).name(),
+            state: job.state(now).name().into(),
             counts: ReplayOutcome::ALL.map(count).into(),
             created_at: Timestamp(job.created_at),
             created_by: job.request.who,

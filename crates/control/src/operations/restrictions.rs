@@ -6,23 +6,21 @@ use axum::http::Uri;
 use hookgate_config::problem::KeyPath;
 use hookgate_config::secret::SecretRef;
 use hookgate_net::address::{ip_literal, is_local_host, is_public};
+use hookgate_schema::api::{Access, ApiValue, Secret};
+use hookgate_schema::{DestinationSettings, RouteSettings, SourceSettings};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::model::destination::DestinationSettings;
 use crate::model::document::TenantDocument;
-use crate::model::route::RouteSettings;
-use crate::model::secret::{Secret, SecretFields};
-use crate::model::source::SourceSettings;
 use crate::model::{changed_fields, with_fields};
 use crate::problem::{ApiError, ApiResult};
 
 /// The settings of a named object that belongs to a tenant.
-pub(crate) trait TenantObject: Serialize + DeserializeOwned + Clone + Default {
+pub(crate) trait TenantObject:
+    ApiValue + Serialize + DeserializeOwned + Clone + Default
+{
     /// The name of one object. The collection's name has an `s` appended.
     const NOUN: &str;
-    /// The fields that a tenant token may set and see.
-    const ALLOWED: &[&str];
     /// Whether the object needs a worker.
     const DELIVERS: bool = true;
     /// Whether the object is a route.
@@ -35,14 +33,10 @@ pub(crate) trait TenantObject: Serialize + DeserializeOwned + Clone + Default {
         KeyPath::new(&[&format!("{}s", Self::NOUN), name])
     }
 
-    fn secrets(&mut self) -> SecretFields<'_> {
-        Vec::new()
-    }
-
     /// Removes the secrets that have expired. Fails if a secret has an expiry time that it may not have.
     fn settle_expiry(&mut self, _now: u64) -> ApiResult<()> {
         match self
-            .secrets()
+            .secret_fields()
             .into_iter()
             .find(|(_, secret)| secret.expires_at().is_some())
         {
@@ -69,7 +63,7 @@ pub(crate) trait TenantObject: Serialize + DeserializeOwned + Clone + Default {
         Ok(())
     }
 
-    /// Removes a value that only an admin may give to one of the `ALLOWED` fields. Returns the error for a tenant token.
+    /// Removes a value that only an admin may give to a field that tenants may set. Returns the error for a tenant token.
     fn remove_admin_value(&mut self) -> Option<ApiError> {
         None
     }
@@ -101,7 +95,6 @@ pub(crate) trait TenantObject: Serialize + DeserializeOwned + Clone + Default {
 
 impl TenantObject for SourceSettings {
     const NOUN: &str = "source";
-    const ALLOWED: &[&str] = Self::TENANT_FIELDS;
     const DELIVERS: bool = false;
 
     fn all(document: &mut TenantDocument) -> &mut BTreeMap<String, Self> {
@@ -110,10 +103,6 @@ impl TenantObject for SourceSettings {
 
     fn plugin(&self) -> Option<&str> {
         self.plugin.as_deref()
-    }
-
-    fn secrets(&mut self) -> SecretFields<'_> {
-        self.secret_fields()
     }
 
     fn settle_expiry(&mut self, now: u64) -> ApiResult<()> {
@@ -138,14 +127,9 @@ impl TenantObject for SourceSettings {
 
 impl TenantObject for DestinationSettings {
     const NOUN: &str = "destination";
-    const ALLOWED: &[&str] = Self::TENANT_FIELDS;
 
     fn all(document: &mut TenantDocument) -> &mut BTreeMap<String, Self> {
         &mut document.destinations
-    }
-
-    fn secrets(&mut self) -> SecretFields<'_> {
-        self.secret_fields()
     }
 
     fn urls(&self) -> Vec<(&'static str, Option<&str>)> {
@@ -199,7 +183,6 @@ impl TenantObject for DestinationSettings {
 
 impl TenantObject for RouteSettings {
     const NOUN: &str = "route";
-    const ALLOWED: &[&str] = Self::TENANT_FIELDS;
     const IS_ROUTE: bool = true;
 
     fn as_route(&self) -> Option<&RouteSettings> {
@@ -236,12 +219,19 @@ fn is_private(url: &str) -> bool {
     ip_literal(&host).map_or_else(|| is_local_host(&host), |address| !is_public(address))
 }
 
+/// Returns whether a tenant token may set and see a field.
+fn is_for_tenants<T: ApiValue>(name: &str) -> bool {
+    T::KIND
+        .field(name)
+        .is_some_and(|field| field.access == Access::Tenant)
+}
+
 /// Fails unless a tenant token could have set all of an object's fields.
 pub(super) fn check_for_tenant<T: TenantObject>(
     object: &T,
     document: &TenantDocument,
 ) -> ApiResult<()> {
-    let mut allowed = with_fields(object, |field| T::ALLOWED.contains(&field));
+    let mut allowed = with_fields(object, is_for_tenants::<T>);
     if let Some(field) = changed_fields(object, &allowed).first() {
         return Err(ApiError::forbidden(
             field,
@@ -252,7 +242,7 @@ pub(super) fn check_for_tenant<T: TenantObject>(
         return Err(error);
     }
     if let Some((field, _)) = allowed
-        .secrets()
+        .secret_fields()
         .into_iter()
         .find(|(_, secret)| matches!(secret, Secret::Reference(_)))
     {
@@ -289,9 +279,9 @@ pub(super) fn check_for_tenant<T: TenantObject>(
 
 /// Returns an object as a tenant token sees it: without the fields and references that only an admin may set.
 pub(super) fn for_tenant<T: TenantObject>(object: &T) -> T {
-    let mut visible = with_fields(object, |field| T::ALLOWED.contains(&field));
+    let mut visible = with_fields(object, is_for_tenants::<T>);
     visible.remove_admin_value();
-    for (_, secret) in visible.secrets() {
+    for (_, secret) in visible.secret_fields() {
         if matches!(secret, Secret::Reference(_)) {
             *secret = Secret::stored("hidden".into());
         }

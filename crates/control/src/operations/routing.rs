@@ -1,22 +1,31 @@
 //! Reads and changes the handling of a tenant's events whose type has no route.
 
-use serde::Serialize;
+use hookgate_schema::Unmatched;
+use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::Control;
 use super::call::{Call, ManagedBy, Outcome, etag};
 use super::tenants::Edit;
 use crate::model::document::TenantDocument;
-use crate::model::route::{RoutingSettings, Unmatched};
 use crate::problem::{ApiResult, Finding};
 use crate::store::audit::AuditRecord;
 
+/// The settings for all routes of a tenant.
+#[derive(Clone, Copy, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RoutingSettings {
+    /// The handling of events whose type has no route.
+    pub unmatched: Option<Unmatched>,
+}
+
 /// The routing settings of a tenant.
-#[derive(Serialize, ToSchema)]
-pub(crate) struct TenantRouting {
-    settings: RoutingSettings,
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct TenantRouting {
+    /// The tenant's own settings.
+    pub settings: RoutingSettings,
     /// The values that apply where the tenant has none.
-    defaults: RoutingSettings,
+    pub defaults: RoutingSettings,
     /// One for each source at which an event of an unrouted type would park its key.
     pub warnings: Vec<Finding>,
 }

@@ -1,15 +1,16 @@
 //! Moves the secrets of a request into the tenant's document, and rotates the secrets of sources.
 
 use hookgate_config::secret::SecretRef;
+use hookgate_schema::SourceSettings;
+use hookgate_schema::api::{Secret, Timestamp};
 use serde::Deserialize;
 use utoipa::ToSchema;
 
 use super::restrictions::TenantObject;
 use crate::keys::random_hex;
-use crate::model::secret::{Secret, SecretValues};
-use crate::model::source::SourceSettings;
+use crate::model::document::SecretValues;
 use crate::problem::{ApiError, ApiResult};
-use crate::time::{self, Timestamp};
+use crate::time;
 
 /// The maximum number of values in one field. Each one is tried on every delivery, or signs every request.
 const MAX_VALUES: usize = 8;
@@ -35,7 +36,7 @@ pub(super) fn store<T: TenantObject>(
 ) -> ApiResult<()> {
     let mut before = before.cloned().unwrap_or_default();
     let is_moved = before.addresses() != object.addresses();
-    let (known, mut fields) = (before.secrets(), object.secrets());
+    let (known, mut fields) = (before.secret_fields(), object.secret_fields());
     if let Some(same) = fields
         .chunk_by(|a, b| a.0 == b.0)
         .find(|same| same.len() > MAX_VALUES)

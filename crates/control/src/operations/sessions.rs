@@ -6,6 +6,7 @@
 //! Like `api.admin_token` itself, its sessions work while the store is unreachable, when an operator needs the console most.
 
 use axum::http::StatusCode;
+use hookgate_schema::api::Timestamp;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -19,7 +20,7 @@ use crate::model::to_json;
 use crate::problem::{ApiError, ApiResult};
 use crate::store::audit::AuditRecord;
 use crate::store::sessions::SessionRow;
-use crate::time::{self, Timestamp};
+use crate::time;
 
 /// The lifetime of a session that was started with a token, in milliseconds.
 const TOKEN_SESSION: u64 = 12 * 60 * 60 * 1000;

@@ -6,6 +6,8 @@ use std::time::Duration;
 use axum::http::StatusCode;
 use hookgate_config::problem::{KeyPath, Problem, Severity};
 use hookgate_process::clock::millis;
+use hookgate_schema::Limits;
+use hookgate_schema::api::Timestamp;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -15,12 +17,10 @@ use crate::access::{Actor, Role};
 use crate::error::Result;
 use crate::model::changed_fields;
 use crate::model::document::TenantDocument;
-use crate::model::limits::Limits;
 use crate::model::state::TenantState;
 use crate::problem::{ApiError, ApiResult, Finding};
 use crate::store::audit::AuditRecord;
 use crate::store::tenants::TenantRow;
-use crate::time::Timestamp;
 
 /// The maximum size of a tenant's settings and secrets.
 const MAX_DOCUMENT: usize = 1 << 20;
@@ -36,10 +36,13 @@ const MAX_RESERVATION: Duration = Duration::from_hours(24 * 3650);
 const SYSTEM_TENANT: &str = "_hookgate";
 
 /// A tenant.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct Tenant {
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct Tenant {
+    /// The tenant's name.
     pub name: String,
+    /// Whether its events are accepted and delivered.
     pub state: TenantState,
+    /// Where the tenant is defined.
     pub managed_by: ManagedBy,
     /// The time of the last change to the tenant or to one of its objects.
     pub updated_at: Option<Timestamp>,

@@ -2,6 +2,7 @@
 
 use axum::http::StatusCode;
 use hookgate_config::units::unit_warning;
+use hookgate_schema::api::Timestamp;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -12,7 +13,7 @@ use crate::keys::{TokenDigest, random_hex};
 use crate::model::state::TenantState;
 use crate::problem::{ApiError, ApiResult, Finding};
 use crate::store::tokens::Token;
-use crate::time::{self, Timestamp};
+use crate::time;
 
 /// The start of every token, by which secret scanners can recognize it.
 const PREFIX: &str = "hgt_";

@@ -1,12 +1,12 @@
 //! The audit log. A record is written in the transaction of its change, and names fields but never their values.
 
+use hookgate_schema::api::Timestamp;
 use hookgate_sql::{Row, row};
 use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::ControlStore;
 use crate::error::{ControlError, Result};
-use crate::time::Timestamp;
 
 /// The maximum number of expired records that one change removes.
 const PRUNED_AT_ONCE: u64 = 100;

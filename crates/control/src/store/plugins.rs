@@ -3,15 +3,15 @@
 use std::collections::BTreeMap;
 
 use data_encoding::HEXLOWER;
+use hookgate_schema::api::Timestamp;
 use hookgate_sql::{Row, row};
 use ring::digest::{SHA256, digest};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::ControlStore;
 use super::audit::AuditRecord;
 use crate::error::{ControlError, Result};
-use crate::time::Timestamp;
 
 /// The size of the parts in which a file is stored, so that no statement takes long.
 const PART: usize = 1 << 20;
@@ -25,7 +25,7 @@ const SINCE_VERSION: i64 = 2;
 const UPSERT: &str = "INSERT INTO {plugins} VALUES ($1, $2, $3, $4, $5, $6, $7) ON CONFLICT (digest) DO UPDATE SET activation = $7";
 
 /// One uploaded file.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct PluginVersion {
     /// The file's SHA-256, in hexadecimal.
     pub digest: String,

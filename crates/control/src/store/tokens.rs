@@ -1,5 +1,6 @@
 //! The tokens, of which only digests are stored.
 
+use hookgate_schema::api::Timestamp;
 use hookgate_sql::{Row, row};
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -10,7 +11,6 @@ use crate::access::Role;
 use crate::error::{ControlError, Result};
 use crate::keys::TokenDigest;
 use crate::model::state::TenantState;
-use crate::time::Timestamp;
 
 const COLUMNS: &str = "k.id, k.name, k.role, k.tenant, k.created_at, k.expires_at";
 

@@ -11,11 +11,11 @@ use bytes::Bytes;
 use data_encoding::BASE64;
 use hookgate_delivery::outcome::{Counting, FailedAttempt, Failure, FailureCause};
 use hookgate_net::forward::AGENT;
+pub use hookgate_schema::ClientAuthentication;
 use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, USER_AGENT};
 use http::{HeaderValue, Request, StatusCode, Uri};
 use http_body_util::{BodyExt as _, Full, Limited};
 use percent_encoding::percent_encode;
-use serde::Deserialize;
 use serde_json::Value;
 use tokio::time::{Instant, timeout_at};
 use zeroize::Zeroizing;
@@ -51,17 +51,6 @@ const ERROR_CODES: [&str; 9] = [
     "invalid_resource",
     "access_denied",
 ];
-
-/// Where a token request carries the client's id and secret.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum ClientAuthentication {
-    /// In the `Authorization` header.
-    #[default]
-    Basic,
-    /// In the form.
-    Body,
-}
 
 /// The settings from which token requests are built.
 pub struct OAuth2Settings {

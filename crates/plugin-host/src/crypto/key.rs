@@ -4,8 +4,8 @@ use std::fmt;
 use std::sync::OnceLock;
 
 use data_encoding::{BASE64, BASE64_NOPAD, HEXLOWER, HEXLOWER_PERMISSIVE};
+pub use hookgate_schema::KeyForm;
 use ring::hmac;
-use serde::Deserialize;
 use unicode_normalization::UnicodeNormalization as _;
 use zeroize::Zeroizing;
 
@@ -16,96 +16,47 @@ use super::public::{PublicAlgorithm, PublicKey, PublicKeyError};
 /// Minimum key length in bytes, unless `allow_weak_key` is set.
 pub const MIN_KEY: usize = 16;
 
-/// The format of a configured secret, which determines how it is decoded into a key.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum KeyForm {
-    /// The value's bytes are the key.
-    #[default]
-    Raw,
-    /// `NAME:KEY`. The key is the text after the first colon, or the whole value if there is no colon.
-    Named,
-    /// The key in hexadecimal.
-    Hex,
-    /// The key in base64.
-    Base64,
-    /// The key in base64, with an optional prefix `whsec_` or `v1,whsec_`. One value may contain several keys,
-    /// separated by `|`.
-    Whsec,
-    /// The key is the value in Unicode normalization form NFKD, which gives equivalent strings the same bytes.
-    Nfkd,
-    /// A Standard Webhooks public key: base64 with an optional prefix `whpk_`.
-    Whpk,
-    /// A public key in PEM format.
-    Pem,
-    /// A public key as a JSON Web Key.
-    Jwk,
-    /// The key is the SHA-1 digest of the value.
-    Sha1,
-    /// The key is the SHA-256 digest of the value.
-    Sha256,
-}
-
-impl KeyForm {
-    /// Returns the `NAME` of a value in the format `NAME:KEY`, or `None` if the key has no name. The name is not
-    /// secret.
-    pub fn name_of(self, value: &[u8]) -> Option<&str> {
-        let colon = value.iter().position(|byte| *byte == b':')?;
-        let name = std::str::from_utf8(&value[..colon]).ok();
-        name.filter(|name| self == Self::Named && !name.is_empty())
+/// Decodes a configured value into the bytes of the key.
+fn key_bytes(form: KeyForm, value: &[u8]) -> Result<Vec<u8>, KeyError> {
+    if value.is_empty() {
+        return Err(KeyError::Empty);
     }
-
-    /// Splits a configured value into individual secrets. During a rotation, some providers display several secrets as
-    /// one string.
-    pub fn split(self, value: &[u8]) -> Vec<&[u8]> {
-        match self {
-            Self::Whsec => value.split(|byte| *byte == b'|').collect(),
-            _ => vec![value],
-        }
+    if value.iter().all(u8::is_ascii_whitespace) {
+        return Err(KeyError::Blank);
     }
-
-    /// Decodes a configured value into the bytes of the key.
-    pub(super) fn decode(self, value: &[u8]) -> Result<Vec<u8>, KeyError> {
-        if value.is_empty() {
-            return Err(KeyError::Empty);
+    if [b"${".as_slice(), b"$(", b"{{", b"%("]
+        .iter()
+        .any(|open| value.starts_with(open))
+    {
+        return Err(KeyError::Unexpanded);
+    }
+    match form {
+        KeyForm::Raw => Ok(value.to_vec()),
+        KeyForm::Named => match value.iter().position(|byte| *byte == b':') {
+            Some(colon) if colon + 1 == value.len() => Err(KeyError::Empty),
+            Some(colon) => Ok(value[colon + 1..].to_vec()),
+            None => Ok(value.to_vec()),
+        },
+        KeyForm::Hex => HEXLOWER_PERMISSIVE
+            .decode(value)
+            .map_err(|_| KeyError::NotHex),
+        KeyForm::Base64 => base64(value),
+        KeyForm::Whsec => {
+            let value = match value.strip_prefix(b"v1,") {
+                Some(rest) if rest.starts_with(b"whsec_") => rest,
+                _ => value,
+            };
+            base64(value.strip_prefix(b"whsec_").unwrap_or(value))
         }
-        if value.iter().all(u8::is_ascii_whitespace) {
-            return Err(KeyError::Blank);
-        }
-        if [b"${".as_slice(), b"$(", b"{{", b"%("]
-            .iter()
-            .any(|open| value.starts_with(open))
-        {
-            return Err(KeyError::Unexpanded);
-        }
-        match self {
-            Self::Raw => Ok(value.to_vec()),
-            Self::Named => match value.iter().position(|byte| *byte == b':') {
-                Some(colon) if colon + 1 == value.len() => Err(KeyError::Empty),
-                Some(colon) => Ok(value[colon + 1..].to_vec()),
-                None => Ok(value.to_vec()),
-            },
-            Self::Hex => HEXLOWER_PERMISSIVE
-                .decode(value)
-                .map_err(|_| KeyError::NotHex),
-            Self::Base64 => base64(value),
-            Self::Whsec => {
-                let value = match value.strip_prefix(b"v1,") {
-                    Some(rest) if rest.starts_with(b"whsec_") => rest,
-                    _ => value,
-                };
-                base64(value.strip_prefix(b"whsec_").unwrap_or(value))
-            }
-            Self::Nfkd => match std::str::from_utf8(value) {
-                Ok(text) => Ok(text.nfkd().collect::<String>().into_bytes()),
-                Err(_) => Err(KeyError::NotText),
-            },
-            Self::Whpk => base64(value.strip_prefix(b"whpk_").unwrap_or(value)),
-            Self::Pem => pem(value),
-            Self::Jwk => jwk::read(value).ok_or(KeyError::NotJwk),
-            Self::Sha1 => Ok(Hash::Sha1.of(value)),
-            Self::Sha256 => Ok(Hash::Sha256.of(value)),
-        }
+        KeyForm::Nfkd => match std::str::from_utf8(value) {
+            Ok(text) => Ok(text.nfkd().collect::<String>().into_bytes()),
+            Err(_) => Err(KeyError::NotText),
+        },
+        KeyForm::Whpk => base64(value.strip_prefix(b"whpk_").unwrap_or(value)),
+        KeyForm::Pem => pem(value),
+        KeyForm::Jwk => jwk::read(value).ok_or(KeyError::NotJwk),
+        KeyForm::Sha1 => Ok(Hash::Sha1.of(value)),
+        KeyForm::Sha256 => Ok(Hash::Sha256.of(value)),
     }
 }
 
@@ -166,7 +117,7 @@ impl fmt::Debug for Key {
 impl Key {
     /// Decodes a configured value into a key. Keys shorter than [`MIN_KEY`] are rejected unless `allow_weak` is set.
     pub fn decode(form: KeyForm, value: &[u8], allow_weak: bool) -> Result<Self, KeyError> {
-        let bytes = Zeroizing::new(form.decode(value)?);
+        let bytes = Zeroizing::new(key_bytes(form, value)?);
         // Hashing a short value does not make it stronger, so the length of the input counts too.
         let strength = bytes.len().min(value.len());
         match strength {
@@ -239,7 +190,7 @@ impl PublicKey {
         value: &[u8],
         wanted: Option<PublicAlgorithm>,
     ) -> Result<Self, KeyError> {
-        let key = Self::of_der(&form.decode(value)?)?;
+        let key = Self::of_der(&key_bytes(form, value)?)?;
         let found = key.algorithm;
         if let Some(wanted) = wanted.filter(|wanted| *wanted != found) {
             return Err(PublicKeyError::Algorithm { found, wanted }.into());

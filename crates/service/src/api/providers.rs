@@ -13,9 +13,9 @@ pub(super) fn describe(manifest: Manifest) -> Provider {
     let secrets = manifest.secrets.into_iter().map(|secret| ProviderSecret {
         name: secret.name,
         kind: match secret.kind {
-            SecretKind::Mac => "mac",
-            SecretKind::Token => "token",
-            SecretKind::PublicKey => "public-key",
+            SecretKind::Mac => "mac".into(),
+            SecretKind::Token => "token".into(),
+            SecretKind::PublicKey => "public-key".into(),
         },
         required: secret.required,
         description: secret.description,

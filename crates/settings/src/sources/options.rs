@@ -5,9 +5,10 @@
 
 use std::collections::BTreeMap;
 
-use hookgate_ingest::tenants::{NoEventId, ReadySource, RepeatPolicy, SourcePolicy};
+use hookgate_ingest::tenants::{ReadySource, SourcePolicy};
 use hookgate_plugin_host::grammar::Grammar;
 use hookgate_plugin_host::{Manifest, TrialResult};
+use hookgate_schema::{NoEventId, RepeatPolicy};
 
 use super::missing;
 use super::trials::PassedTrials;

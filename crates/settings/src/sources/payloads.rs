@@ -1,8 +1,9 @@
 //! Derives a source's `max_body` and `overload`, whose defaults depend on the payload store and on the provider.
 
-use hookgate_ingest::tenants::{OverloadPolicy, SourcePolicy};
+use hookgate_ingest::tenants::SourcePolicy;
 use hookgate_message::MAX_LARGE_BODY;
 use hookgate_plugin_host::Manifest;
+use hookgate_schema::OverloadPolicy;
 
 use crate::problem::Problem;
 use crate::settings::{Settings, SourceSettings};

@@ -1,8 +1,9 @@
 //! Reads a source's secrets and decodes them into keys. Their values never appear in a message.
 
 use hookgate_plugin_host::Manifest;
-use hookgate_plugin_host::crypto::{Key, KeyError, KeyForm, Keyring, PublicKey};
+use hookgate_plugin_host::crypto::{Key, KeyError, Keyring, PublicKey};
 use hookgate_plugin_host::manifest::{SecretKind, SecretSpec};
+use hookgate_schema::KeyForm;
 use ring::digest::{Context, SHA256};
 
 use crate::problem::{KeyPath, Problem};

@@ -2,18 +2,19 @@
 
 use std::path::Path;
 
-use hookgate_backend::delivery::{Name, Ordering};
+use hookgate_backend::delivery::Name;
 use hookgate_ingest::tenants::{SourceHistory, TenantLimits};
 use hookgate_plugin_host::json::is_pointer;
 use hookgate_plugin_host::keys::HostPattern;
 use hookgate_plugin_host::ordering::KeyLocator;
+use hookgate_schema::{Ordering, Redelivery, Source};
 
 use super::{fixed, public_url};
 use crate::problem::{KeyPath, Problem, Problems};
 use crate::senders::SenderSettings;
 use crate::settings::{SourceSettings, TOLERANCE, source_path};
 use crate::units::Ttl;
-use crate::{Config, Redelivery, SecretRefs, Source};
+use crate::{Config, SecretRefs};
 
 /// The maximum number of JSON pointers in `search`.
 const MAX_SEARCH_FIELDS: usize = 16;
@@ -47,7 +48,10 @@ pub(super) fn sources(
                     tenant.clone(),
                     name,
                     written,
-                    (default_ttl, of_tenant.limits.over(&config.limits)),
+                    (
+                        default_ttl,
+                        crate::limits::effective(&of_tenant.limits, &config.limits),
+                    ),
                     SenderSettings::of(written, &path, directory, problems),
                     directory,
                 ));

@@ -5,11 +5,10 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use hookgate_config::problem::{KeyPath, Problem, nearest_of_few};
 use hookgate_delivery::pattern::fits;
 use hookgate_engine::reshape::script::Script;
-use hookgate_engine::routing::route::unmatched::Unmatched;
 use hookgate_engine::routing::route::{
     FilteredRoute, NOTIFICATION_PREFIX, Route, RouteIndex, SYSTEM, can_match,
 };
-use hookgate_net::forward::RequestMode;
+use hookgate_schema::{RequestMode, Unmatched};
 
 use super::file::File;
 use super::pattern_lint::{

@@ -10,9 +10,10 @@ use hookgate_destinations::ConfiguredDestination;
 use hookgate_destinations::postgres::{Postgres, PostgresSettings};
 use hookgate_destinations::sqs::Queue;
 use hookgate_postgres::DatabaseSettings;
+use hookgate_schema::Destination as Written;
 use http::Uri;
 
-use super::file::{Destination as Written, Retry};
+use super::file::Retry;
 use super::loader::Loader;
 use crate::config::bounds;
 
@@ -58,30 +59,9 @@ pub(super) fn refuse_others(
     loader: &mut Loader<'_>,
 ) {
     let waits_otherwise = written.connect_timeout != Written::default().connect_timeout;
-    for (key, is_given, of) in [
-        ("url", written.url.is_some(), HTTP),
-        ("secrets", !written.secrets.is_empty(), HTTP),
+    let http_keys = written.http_keys().map(|key| (key, true, HTTP));
+    for (key, is_given, of) in http_keys.chain([
         ("connect_timeout", waits_otherwise && kind != KAFKA, HTTP),
-        ("request", written.request.is_some(), HTTP),
-        ("wrap_cloudevents", written.wrap_cloudevents, HTTP),
-        ("headers", !written.headers.is_empty(), HTTP),
-        ("secret_headers", !written.secret_headers.is_empty(), HTTP),
-        ("basic_auth", written.basic_auth.is_some(), HTTP),
-        ("oauth2", written.oauth2.is_some(), HTTP),
-        (
-            "certificate_authorities",
-            written.certificate_authorities.is_some(),
-            HTTP,
-        ),
-        (
-            "client_certificate",
-            written.client_certificate.is_some(),
-            HTTP,
-        ),
-        ("client_key", written.client_key.is_some(), HTTP),
-        ("proxy", written.proxy.is_some(), HTTP),
-        ("retry_statuses", !written.retry_statuses.is_empty(), HTTP),
-        ("park_statuses", !written.park_statuses.is_empty(), HTTP),
         ("function", written.function.is_some(), DATABASE),
         ("inbox", written.inbox.is_some(), DATABASE),
         ("merge", written.merge.is_some(), MERGE),
@@ -97,7 +77,7 @@ pub(super) fn refuse_others(
             "destinations without `merge`",
         ),
         ("first_sequence", written.first_sequence.is_some(), DATABASE),
-    ] {
+    ]) {
         let hint = match key {
             "url" | "database" | "kafka" | "function" | "inbox" if kind != HTTP => {
                 "configure two separate destinations"

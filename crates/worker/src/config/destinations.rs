@@ -59,8 +59,8 @@ pub(super) fn read(
             is_owned: declared.tenant.is_some(),
             fingerprint: fingerprint.into_bytes(),
             reshaper: reshaper.filter(|_| error.is_none()),
-            notify_after: written.notify_after,
             error,
+            ..Declaration::from(written)
         };
         declarations.insert(declared.name, declaration);
     }

@@ -2,14 +2,8 @@
 //!
 //! `docs/reference/configuration.md` is generated from the doc comments in this file.
 
-mod credentials;
-mod destination;
 mod history;
-mod kafka;
-mod patterns;
 mod payloads;
-mod rate;
-mod reshape;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -17,57 +11,22 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-pub(super) use credentials::{BasicAuth, OAuth2, pem_reference};
-pub use destination::Destination;
-pub(super) use destination::{Merge, StatusEntry};
 pub use history::History;
 use hookgate_config::document::Shape;
 use hookgate_config::problem::KeyPath;
 use hookgate_config::secret::SecretRef;
-use hookgate_config::units::{Size, Time};
+use hookgate_config::units::Size;
 use hookgate_delivery::backoff::Backoff;
 use hookgate_delivery::processed;
 use hookgate_engine::limits::Limits;
-use hookgate_engine::routing::route::unmatched::Unmatched;
 use hookgate_postgres::DatabaseSettings;
+use hookgate_schema::units::{optional_time, size, time};
+use hookgate_schema::{Destination, Route, Unmatched};
 use hookgate_template::program::ProgramLoader;
-pub(super) use kafka::KafkaTable;
-pub use patterns::Patterns;
 pub use payloads::Payloads;
-pub(super) use reshape::{RefetchTable, TemplateTable, TransformOptions};
-use serde::de::{DeserializeOwned, Error as _};
-use serde::{Deserialize, Deserializer};
+use serde::Deserialize;
 
 use crate::assembly::PARKING;
-
-/// Deserializes a duration or size. Appends `unit` first if `is_bare` says that the string may omit its unit.
-fn quantity<'de, D: Deserializer<'de>, Q: DeserializeOwned>(
-    from: D,
-    is_bare: fn(&str) -> bool,
-    unit: char,
-) -> Result<Q, D::Error> {
-    let mut value = toml::Value::deserialize(from)?;
-    if let toml::Value::String(text) = &mut value
-        && is_bare(text)
-    {
-        text.push(unit);
-    }
-    Q::deserialize(value).map_err(|error| D::Error::custom(error.message()))
-}
-
-/// Deserializes a duration. `"0"` needs no unit.
-fn time<'de, D: Deserializer<'de>>(from: D) -> Result<Duration, D::Error> {
-    quantity(from, |text| text == "0", 's').map(|Time(time)| time)
-}
-
-fn optional_time<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Duration>, D::Error> {
-    time(from).map(Some)
-}
-
-/// Deserializes a size. A string of digits without a unit is a number of bytes.
-fn size<'de, D: Deserializer<'de>>(from: D) -> Result<Size, D::Error> {
-    quantity(from, |text| text.parse::<u64>().is_ok(), 'B')
-}
 
 /// The top level of the configuration file.
 #[derive(Default, Deserialize)]
@@ -477,26 +436,6 @@ impl Retry {
     pub(super) fn attempts(&self) -> u32 {
         self.attempts.unwrap_or(Backoff::default().attempts)
     }
-}
-
-/// Routes select the destinations of an event. An event is delivered to the destinations of all matching routes. In a
-/// pattern, `*` matches any text.
-#[derive(Default, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct Route {
-    /// A pattern for the tenant's name. Default `"*"`.
-    pub tenant: Option<String>,
-    /// A pattern for the source's name, or a list of patterns. Default `"*"`.
-    pub source: Option<Patterns>,
-    /// A pattern for the event type, such as `"github.push"` or `"stripe.*"`, or a list. Only a pattern that starts with
-    /// `hookgate.` matches [notifications](../guides/failures.md#notifications). Default `"*"`.
-    #[serde(rename = "type")]
-    pub kind: Option<Patterns>,
-    /// A [filter](../guides/filters.md) that must be true for an event, such as `"body.ref == 'refs/heads/main'"`. Default:
-    /// none.
-    pub when: Option<String>,
-    /// The names of the destinations. Use an empty list to acknowledge and drop matching events. Required.
-    pub to: Option<Vec<String>>,
 }
 
 /// A PostgreSQL database for destinations, the parking store or the outbox.

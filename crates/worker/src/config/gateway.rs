@@ -1,6 +1,7 @@
 //! Configures a worker for `--to`, which delivers every event in a gateway's queue to one URL without a `worker.toml`.
 //!
-//! Only the keys of `hookgate.toml` that locate the queue, the history and the payload store are read.
+//! Only the keys of `hookgate.toml` that locate the queue, the history and the payload store are read. The worker program
+//! cannot use the complete parser in `hookgate-settings`, which links the plugin host and all backends.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -18,13 +19,13 @@ use hookgate_engine::limits::Limits;
 use hookgate_engine::routing::route::Route;
 use hookgate_history::HistorySettings;
 use hookgate_net::address::connectable;
-use hookgate_net::forward::RequestMode;
 use hookgate_parking::any::ParkingSettings;
+use hookgate_schema::{Destination, RequestMode};
 use hookgate_worker_aws::client::AccessKey;
 use hookgate_worker_aws::sqs::QueueSettings;
 use serde::Deserialize;
 
-use super::file::{Database, Destination, File, History, Horizon, Payloads, Retry};
+use super::file::{Database, File, History, Horizon, Payloads, Retry};
 use super::loader::{Loader, SecretSource};
 use super::{Loaded, database, destination, history};
 use crate::assembly::{PARKING, Worker, WorkerOptions};
@@ -62,6 +63,25 @@ struct GatewayFile {
     payloads: Option<Payloads>,
     databases: BTreeMap<String, Database>,
     horizon: Horizon,
+}
+
+impl GatewayFile {
+    /// Reads the file, and ignores its problems.
+    fn read(path: &Path) -> Option<Self> {
+        Some(Document::read(path, &ProcessEnvironment, &mut Problems::of(path))?.1)
+    }
+
+    /// Separates the gateway's own sections from those that a `worker.toml` has too.
+    fn split(self) -> (GatewayQueue, GatewayAws, File) {
+        let shared = File {
+            databases: self.databases,
+            horizon: self.horizon,
+            history: self.history,
+            payloads: self.payloads,
+            ..File::default()
+        };
+        (self.queue, self.aws, shared)
+    }
 }
 
 impl Shape for GatewayFile {
@@ -141,8 +161,7 @@ pub(crate) type QueueKeys = Vec<(&'static str, String)>;
 /// Returns the `[queue]` keys for a `worker.toml` in the same directory as the gateway's configuration at `path`.
 /// Returns `None` if that configuration has no queue that a worker can consume.
 pub(crate) fn queue_keys(path: &Path) -> Option<QueueKeys> {
-    let (_, GatewayFile { queue, aws, .. }) =
-        Document::read(path, &ProcessEnvironment, &mut Problems::of(path))?;
+    let GatewayFile { queue, aws, .. } = GatewayFile::read(path)?;
     match queue.kind {
         QueueKind::Embedded => {
             let listen = queue.listen?;
@@ -162,8 +181,7 @@ pub(crate) fn queue_keys(path: &Path) -> Option<QueueKeys> {
 
 /// Returns the name of the tenant in the gateway's configuration at `path`, if it has exactly one.
 pub(crate) fn only_tenant(path: &Path) -> Option<String> {
-    let (_, GatewayFile { tenants, .. }) =
-        Document::read(path, &ProcessEnvironment, &mut Problems::of(path))?;
+    let GatewayFile { tenants, .. } = GatewayFile::read(path)?;
     tenants
         .keys()
         .next()
@@ -174,9 +192,7 @@ pub(crate) fn only_tenant(path: &Path) -> Option<String> {
 /// Returns the `[history]` section for a `worker.toml` in the same directory as the gateway's configuration at `path`, if
 /// that has a history at a relative path. With an absolute path, the gateway usually runs as a user of its own.
 pub(crate) fn history_section(path: &Path) -> Option<String> {
-    let (_, GatewayFile { history, .. }) =
-        Document::read(path, &ProcessEnvironment, &mut Problems::of(path))?;
-    let history = history?;
+    let history = GatewayFile::read(path)?.history?;
     let directory = toml::Value::from(
         history
             .directory(Path::new(""))
@@ -198,8 +214,7 @@ pub(crate) fn history_section(path: &Path) -> Option<String> {
 
 /// Like [`history_section`], for a `[payloads]` that is in S3 or at a relative path.
 pub(crate) fn payloads_section(path: &Path) -> Option<String> {
-    let (_, GatewayFile { payloads, aws, .. }) =
-        Document::read(path, &ProcessEnvironment, &mut Problems::of(path))?;
+    let GatewayFile { payloads, aws, .. } = GatewayFile::read(path)?;
     let Payloads {
         directory,
         url,
@@ -226,26 +241,10 @@ pub(crate) fn payloads_section(path: &Path) -> Option<String> {
 
 /// Reads only `[history]` and its database from the gateway's configuration at `path`.
 pub(crate) fn load_history(path: &Path) -> Result<Option<HistorySettings>, Problems> {
-    let loaded = Loader::load(
-        path,
-        |GatewayFile {
-             history,
-             databases,
-             horizon,
-             ..
-         },
-         loader| {
-            Some(history::read(
-                &File {
-                    databases,
-                    horizon,
-                    history,
-                    ..File::default()
-                },
-                loader,
-            ))
-        },
-    );
+    let loaded = Loader::load(path, |gateway: GatewayFile, loader| {
+        let (.., file) = gateway.split();
+        Some(history::read(&file, loader))
+    });
     Ok(loaded?.settings)
 }
 
@@ -273,83 +272,65 @@ pub(crate) fn load_with(
     request: RequestMode,
     offline: bool,
 ) -> Result<Loaded<(Worker<ConfiguredDestination>, WorkerOptions)>, Problems> {
-    Loader::load(
-        path,
-        |GatewayFile {
-             queue,
-             aws,
-             payloads,
-             history,
-             databases,
-             horizon,
-             ..
-         },
-         loader| {
-            if offline {
-                loader.secrets = SecretSource::Offline;
-            }
-            // The gateway looks for its secrets in the same region.
-            let url = queue
-                .sqs
-                .url
-                .as_deref()
-                .filter(|_| matches!(queue.kind, QueueKind::Sqs));
-            let region = aws.region.as_deref().or(url.and_then(queue_region));
-            loader.aws = AwsSettings {
-                region: region.map(str::to_owned),
-                endpoint: aws.endpoint.clone(),
-                proxy: None,
-            };
-            loader.read_aws_proxy(aws.proxy.as_deref());
-            let flag = |key: &str| {
-                KeyPath::new(&[match key {
-                    "secrets" => "--secret",
-                    "function" => "--function",
-                    "request" => "--request",
-                    _ => "--to",
-                }])
-            };
-            let (written, backoff) = (
-                written(to, request, &flag("secrets"), loader),
-                Backoff::default(),
-            );
-            let destination = if hookgate_postgres::is_url(to.url) {
-                let database = loader.take(&flag("url"), database::of_flag(to.url));
-                destination::postgres((NAME, &written), database, backoff.attempts, flag, loader)
-            } else {
-                super::http::read(&written, &Retry::default(), flag, loader)
-            };
-            let limits = Limits::default();
-            let (queue, dead_letters, key) = queues(queue, aws, limits.visibility, loader)?;
-            let worker = Worker {
-                queue,
-                dead_letters,
-                key,
-                limits,
-                backoff,
-                parking: ParkingSettings::File(loader.directory.join(PARKING)),
-                admin: Some(ADMIN),
-                routes: vec![Route::all_to(NAME)],
-                destinations: [(NAME.to_owned(), destination?)].into(),
-            };
-            // The embedded queue is not an AWS service, so it is reached directly.
-            let aws_proxy = loader.aws.proxy.clone().filter(|_| worker.key.is_none());
-            let file = File {
-                databases,
-                horizon,
-                history,
-                payloads,
-                ..File::default()
-            };
-            let options = WorkerOptions {
-                aws_proxy,
-                payloads: super::payloads(&file, loader),
-                history: history::read_or_unavailable(&file, loader),
-                ..WorkerOptions::default()
-            };
-            Some((worker, options))
-        },
-    )
+    Loader::load(path, |gateway: GatewayFile, loader| {
+        let (queue, aws, file) = gateway.split();
+        if offline {
+            loader.secrets = SecretSource::Offline;
+        }
+        // The gateway looks for its secrets in the same region.
+        let url = queue
+            .sqs
+            .url
+            .as_deref()
+            .filter(|_| matches!(queue.kind, QueueKind::Sqs));
+        let region = aws.region.as_deref().or(url.and_then(queue_region));
+        loader.aws = AwsSettings {
+            region: region.map(str::to_owned),
+            endpoint: aws.endpoint.clone(),
+            proxy: None,
+        };
+        loader.read_aws_proxy(aws.proxy.as_deref());
+        let flag = |key: &str| {
+            KeyPath::new(&[match key {
+                "secrets" => "--secret",
+                "function" => "--function",
+                "request" => "--request",
+                _ => "--to",
+            }])
+        };
+        let (written, backoff) = (
+            written(to, request, &flag("secrets"), loader),
+            Backoff::default(),
+        );
+        let destination = if hookgate_postgres::is_url(to.url) {
+            let database = loader.take(&flag("url"), database::of_flag(to.url));
+            destination::postgres((NAME, &written), database, backoff.attempts, flag, loader)
+        } else {
+            super::http::read(&written, &Retry::default(), flag, loader)
+        };
+        let limits = Limits::default();
+        let (queue, dead_letters, key) = queues(queue, aws, limits.visibility, loader)?;
+        let worker = Worker {
+            queue,
+            dead_letters,
+            key,
+            limits,
+            backoff,
+            parking: ParkingSettings::File(loader.directory.join(PARKING)),
+            admin: Some(ADMIN),
+            routes: vec![Route::all_to(NAME)],
+            destinations: [(NAME.to_owned(), destination?)].into(),
+        };
+        // The embedded queue is not an AWS service, so it is reached directly.
+        let aws_proxy = loader.aws.proxy.clone().filter(|_| worker.key.is_none());
+        let options = WorkerOptions {
+            aws_proxy,
+            payloads: super::payloads(&file, loader),
+            history: history::read_or_unavailable(&file, loader),
+            ..WorkerOptions::default()
+        };
+        Some((worker, options))
+    })
 }
 
 /// Returns the settings of the gateway's queue and dead-letter queue, and the access key for them.

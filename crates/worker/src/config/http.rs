@@ -16,10 +16,11 @@ use hookgate_destinations::ConfiguredDestination;
 use hookgate_destinations::address::is_local;
 use hookgate_destinations::http::status::{StatusPattern, StatusRules};
 use hookgate_destinations::http::{Http, HttpOptions, HttpSettings};
+use hookgate_schema::{Destination as Written, StatusEntry};
 use http::Uri;
 
 use super::destination::{HTTP, limits, parse_url, refuse_others};
-use super::file::{Destination as Written, Retry, StatusEntry};
+use super::file::Retry;
 use super::loader::Loader;
 
 /// Builds the destination. `at` returns a key's path for error messages.

@@ -7,9 +7,9 @@ use hookgate_config::problem::KeyPath;
 use hookgate_delivery::destination::pace::Pace;
 use hookgate_destinations::kafka::Kafka;
 use hookgate_kafka::{BrokerAddress, Credentials, Mechanism, ProducerSettings};
+use hookgate_schema::{Destination as Written, KafkaTable};
 use rustls::ClientConfig;
 
-use super::file::{Destination as Written, KafkaTable};
 use super::http::transport;
 use super::loader::Loader;
 

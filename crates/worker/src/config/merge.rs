@@ -11,8 +11,9 @@ use hookgate_destinations::merge::{
     table_name,
 };
 use hookgate_postgres::Database;
+use hookgate_schema::{Destination as Written, Merge as Table};
 
-use super::file::{Destination as Written, File, Merge as Table};
+use super::file::File;
 use super::loader::Loader;
 use super::{access_key, database, destination};
 

@@ -11,13 +11,13 @@ use hookgate_engine::reshape::refetch::Refetch;
 use hookgate_engine::reshape::script::Script;
 use hookgate_engine::reshape::template::RequestTemplate;
 use hookgate_message::MAX_LARGE_BODY;
-use hookgate_net::forward::RequestMode;
 use hookgate_net::forward::headers::{is_reserved, is_same_name};
+use hookgate_schema::{Destination as Written, RefetchTable, RequestMode, TemplateTable};
 use hookgate_template::program::{Program, TransformSource};
 use hookgate_template::{FORM, Format, Template, validate};
 use http::HeaderName;
 
-use super::file::{Destination as Written, File, RefetchTable, Retry, TemplateTable, table_of};
+use super::file::{File, Retry, table_of};
 use super::loader::{Fingerprint, Loader, SecretSource};
 
 const MAX_HEADERS: usize = 32;
@@ -60,23 +60,10 @@ pub(super) fn script(
     Some(script)
 }
 
-/// Returns the keys of a destination that change its events.
-fn steps(written: &Written) -> impl Iterator<Item = &'static str> {
-    let keys = [
-        ("refetch", written.refetch.is_some()),
-        ("transform", written.transform.is_some()),
-        ("template", written.template.is_some()),
-    ];
-    keys.into_iter()
-        .filter_map(|(key, is_set)| is_set.then_some(key))
-}
-
 /// Reports each filter and each step as an error, for a program that would ignore it.
 pub(super) fn refuse_all(file: &File, what: &str, loader: &mut Loader<'_>) {
     for declared in file.all_destinations() {
-        for key in
-            steps(declared.written).chain(declared.written.notify_after.map(|_| "notify_after"))
-        {
+        for key in declared.written.engine_keys() {
             loader.error(declared.at.then(key), what);
         }
     }
@@ -110,7 +97,7 @@ pub(super) fn read(
         at.then("transform_options"),
         is_unused.then_some("this key requires `transform`"),
     );
-    steps(written).next()?;
+    written.reshape_keys().next()?;
     Some(Box::new(Reshaper {
         refetch: written
             .refetch

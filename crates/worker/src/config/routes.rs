@@ -5,12 +5,14 @@ use std::collections::{BTreeMap, HashSet};
 use hookgate_config::problem::{KeyPath, nearest_of_few};
 use hookgate_delivery::outcome::ReshapeStep;
 use hookgate_engine::reshape::script::Script;
+use hookgate_engine::routing::route::LIST_SEPARATOR;
 use hookgate_engine::routing::route::unmatched::{TenantRule, UnmatchedRules};
 use hookgate_engine::routing::route::{FilteredRoute, Route, RouteIndex};
 use hookgate_message::Name;
+use hookgate_schema::{Destination, Route as Written};
 use hookgate_template::Format;
 
-use super::file::{Destination, File, Patterns, Route as Written, table_of};
+use super::file::{File, table_of};
 use super::loader::Loader;
 use super::{pattern_lint, reshape};
 
@@ -222,10 +224,11 @@ fn route(
         .or(written.tenant.as_deref())
         .unwrap_or("*")
         .to_owned();
-    let [source, kind] = [&written.source, &written.kind].map(|patterns| {
-        patterns
-            .as_ref()
-            .map_or_else(|| "*".into(), Patterns::joined)
+    let [source, kind] = [&written.source, &written.r#type].map(|patterns| {
+        patterns.as_ref().map_or_else(
+            || "*".into(),
+            |all| all.as_slice().join(&LIST_SEPARATOR.to_string()),
+        )
     });
     let mut to = Vec::new();
     for name in names {

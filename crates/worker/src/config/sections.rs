@@ -8,18 +8,15 @@ use std::sync::Arc;
 use hookgate_config::problem::{KeyPath, Problem};
 use hookgate_config::secret::{Environment, SecretRef};
 use hookgate_engine::routing::Routing;
-use hookgate_engine::routing::route::unmatched::Unmatched;
 use hookgate_history::{HistorySettings, Location};
 use hookgate_net::proxy::Proxy;
 use hookgate_parking::any::ParkingSettings;
+use hookgate_schema::{Destination, Route, Unmatched};
 use hookgate_template::program::ProgramLoader;
 
 use super::coverage::{self, RoutedSource};
 pub use super::file::ApiUse;
-use super::file::{
-    Database, Destination, File, History, Horizon, Parking, Queue, Retry, Route, Tenant,
-    WorkerTable,
-};
+use super::file::{Database, File, History, Horizon, Parking, Queue, Retry, Tenant, WorkerTable};
 use super::loader::{Loader, SecretSource};
 use super::{
     MigrationTargets, backoff, database, destinations, history, ignored_proxy, limits,

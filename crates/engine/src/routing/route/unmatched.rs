@@ -5,20 +5,9 @@
 
 use std::collections::HashMap;
 
-use serde::Deserialize;
+pub use hookgate_schema::Unmatched;
 
 use super::{RouteIndex, SYSTEM, can_match};
-
-/// The handling of an event whose source has a route, but whose type has none.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Unmatched {
-    /// The event parks its key.
-    #[default]
-    Park,
-    /// The event is recorded as filtered.
-    Skip,
-}
 
 /// A tenant's settings for events that no route matches.
 #[derive(Clone, Copy, Default)]

@@ -181,8 +181,8 @@ impl DeliveryHost for TenantHost {
             depth: gateway.pressure.depth(),
             low_water: gateway.pressure.limits().low_water,
             high_water: gateway.pressure.limits().high_water,
-            pressure: gateway.pressure.level().name(),
-            disk_problem: gateway.disk_problem(),
+            pressure: gateway.pressure.level().name().into(),
+            disk_problem: gateway.disk_problem().map(str::to_owned),
             spilled_events: gateway.spill_status().map(|spill| spill.events),
             spilled_seconds: gateway.spill_status().map(|spill| spill.oldest_seconds),
         });

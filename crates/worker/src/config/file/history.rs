@@ -4,9 +4,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use hookgate_config::units::Size;
+use hookgate_schema::units::{size, time};
 use serde::Deserialize;
-
-use super::{size, time};
 
 /// Turns on the [history](../guides/history.md) of deliveries, events and attempts. Gateways and workers must use the
 /// same store and the same limits. Changes take effect at a reload.

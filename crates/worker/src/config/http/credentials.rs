@@ -8,12 +8,12 @@ use hookgate_destinations::http::HttpOptions;
 use hookgate_destinations::http::oauth2::OAuth2Settings;
 use hookgate_destinations::http::transport::check_address;
 use hookgate_net::forward::headers::is_reserved;
+use hookgate_schema::{BasicAuthTable, Destination as Written, OAuth2};
 use http::header::AUTHORIZATION;
 use http::{HeaderName, HeaderValue, Uri};
 use zeroize::Zeroizing;
 
 use crate::config::destination::parse_url;
-use crate::config::file::{BasicAuth, Destination as Written, OAuth2};
 use crate::config::loader::Loader;
 
 const REQUIRED: &str = "this key is required";
@@ -122,7 +122,12 @@ fn secret(at: &KeyPath, place: Option<&SecretRef>, loader: &mut Loader<'_>) -> O
     loader.take(at, checked)
 }
 
-fn basic_auth(basic: &BasicAuth, options: &mut HttpOptions, at: &KeyPath, loader: &mut Loader<'_>) {
+fn basic_auth(
+    basic: &BasicAuthTable,
+    options: &mut HttpOptions,
+    at: &KeyPath,
+    loader: &mut Loader<'_>,
+) {
     let user = match basic.user.as_deref() {
         Some(user) if user.contains(':') => Err("a user name must not contain a colon"),
         Some(user) if user.contains(char::is_control) => Err(CONTROL_CHARACTER),

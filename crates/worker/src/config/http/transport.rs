@@ -7,11 +7,11 @@ use hookgate_config::secret::SecretValue;
 use hookgate_destinations::http::transport::Transport;
 use hookgate_net::tls::verifier::{CertificateVerifier, NameCheck};
 use hookgate_net::tls::{self, pem};
+use hookgate_schema::{Destination as Written, pem_reference};
 use rustls::RootCertStore;
 use rustls::pki_types::CertificateDer;
 use rustls::sign::CertifiedKey;
 
-use crate::config::file::{Destination as Written, pem_reference};
 use crate::config::loader::Loader;
 
 const NO_CERTIFICATE: &str = "no valid certificate was found\n\

@@ -1,12 +1,9 @@
 //! Write-only secrets. A stored object holds only the ids of its secrets, so no response can contain a value.
 
-use std::collections::BTreeMap;
-
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
-use zeroize::Zeroize as _;
 
-use crate::time::Timestamp;
+use super::scalar::Timestamp;
 
 /// A secret. Send its value as a string. Responses show a `StoredSecret` instead, which you can send back to keep it.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -14,16 +11,19 @@ use crate::time::Timestamp;
     untagged,
     expecting = "the value must be a string, {\"stored\": ID} or {\"reference\": \"env:NAME\"}"
 )]
-pub(crate) enum Secret {
+pub enum Secret {
+    /// A new value.
     Value(String),
+    /// A value that was sent earlier.
     Stored(StoredSecret),
+    /// The location of the value.
     Reference(SecretReference),
 }
 
 /// A secret whose value is in the control store.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct StoredSecret {
+pub struct StoredSecret {
     /// The secret's id. It is valid only in the same field of the same object.
     pub stored: String,
     /// For a source: the time at which the value stops being accepted.
@@ -33,12 +33,13 @@ pub(crate) struct StoredSecret {
 /// A secret that each gateway and worker reads on its own machine. Only an admin token may set one.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct SecretReference {
+pub struct SecretReference {
     /// `env:NAME` or `file:PATH`.
     pub reference: String,
 }
 
 impl Secret {
+    /// Refers to a stored value that does not expire.
     pub fn stored(id: String) -> Self {
         Self::Stored(StoredSecret {
             stored: id,
@@ -46,6 +47,7 @@ impl Secret {
         })
     }
 
+    /// Returns the id, if the secret is stored.
     pub fn id(&self) -> Option<&str> {
         match self {
             Self::Stored(secret) => Some(&secret.stored),
@@ -53,6 +55,7 @@ impl Secret {
         }
     }
 
+    /// Returns the time at which the value stops being accepted, if there is one.
     pub fn expires_at(&self) -> Option<Timestamp> {
         match self {
             Self::Stored(secret) => secret.expires_at,
@@ -62,14 +65,4 @@ impl Secret {
 }
 
 /// The secrets of an object, each with the path of its field.
-pub(crate) type SecretFields<'a> = Vec<(String, &'a mut Secret)>;
-
-/// The values of a tenant's secrets, by id.
-#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct SecretValues(pub BTreeMap<String, String>);
-
-impl Drop for SecretValues {
-    fn drop(&mut self) {
-        self.0.values_mut().for_each(String::zeroize);
-    }
-}
+pub type SecretFields<'a> = Vec<(String, &'a mut Secret)>;

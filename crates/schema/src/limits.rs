@@ -1,0 +1,36 @@
+//! The keys of a tenant's limits.
+
+use hookgate_config::units::{EventRate, Size};
+
+#[cfg(feature = "api")]
+use crate::api::NumberOrText;
+
+settings! {
+    /// The [limits of a tenant](../guides/limits.md). `[limits]` sets the defaults, and `[tenants.TENANT.limits]` overrides
+    /// single keys.
+    #[derive(Debug, Clone)]
+    pub struct LimitsTable {
+        /// Maximum rate of new events per gateway process, as a number per second or as a string such as `"600/m"` or
+        /// `"1000/h"`. Further events get 429. Default 0 (no limit).
+        pub rate: Option<EventRate>,
+        api(Admin, NumberOrText, "The maximum rate of new events per gateway, as a number per second or as a string such as `600/m`."),
+        /// The number of new events that are accepted at once after an idle period. Default: the number in `rate`, rounded
+        /// up.
+        pub burst: Option<u32>,
+        api(Admin, u32, "The number of new events that are accepted at once after an idle period."),
+        /// Maximum size of a request body. Larger requests get 413. Default: the source's `max_body`, which also applies.
+        pub max_body: Option<Size>,
+        api(Admin, String, "The maximum size of a request body, such as `256KiB`."),
+        /// The number of events in [the backlog](../guides/failures.md#the-backlog) from which new events get 429. Default 1000000. 0
+        /// means no limit.
+        pub max_backlog: Option<u64>,
+        api(Admin, u32, "The number of events in the backlog from which new events get 429."),
+        /// Maximum total size of the tenant's [spilled events](../guides/limits.md#the-spill), each of which counts as at least 4 KiB.
+        /// Further events get 429. Default `"1GiB"`.
+        pub max_spill: Option<Size>,
+        api(Admin, String, "The maximum total size of the spilled events, such as `1GiB`."),
+    }
+
+    /// A tenant's own limits. Those that are not set come from `[limits]`.
+    pub struct Limits;
+}
