@@ -87,11 +87,7 @@ impl LoadedConfig {
             .map(|(_, config)| config)
             .unwrap_or_default();
         let written = config.tenants.entry(tenant.name.clone()).or_default();
-        let delivery = tables::Tenant {
-            destinations: take(&mut written.destinations),
-            routes: take(&mut written.routes),
-            unmatched: written.unmatched,
-        };
+        let delivery = written.take_delivery();
         ApiTenant {
             sources: validate::api_tenant(config, &self.settings, &mut problems),
             problems,

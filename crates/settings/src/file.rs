@@ -1,6 +1,7 @@
 //! Defines the sections of `hookgate.toml`. The fields' doc comments become `docs/reference/configuration.md`.
 
 use std::collections::BTreeMap;
+use std::mem::take;
 use std::path::PathBuf;
 
 use hookgate_config::document::Shape;
@@ -277,6 +278,17 @@ pub(crate) struct Tenant {
     pub routes: Vec<hookgate_schema::Route>,
     /// Overrides `worker.unmatched`.
     pub unmatched: Option<hookgate_schema::Unmatched>,
+}
+
+impl Tenant {
+    /// Moves out the keys that the worker reads.
+    pub(super) fn take_delivery(&mut self) -> tables::Tenant {
+        tables::Tenant {
+            destinations: take(&mut self.destinations),
+            routes: take(&mut self.routes),
+            unmatched: self.unmatched,
+        }
+    }
 }
 
 impl Shape for Config {

@@ -12,7 +12,7 @@ use hookgate_net::proxy::Proxy;
 use hookgate_providers::registry::Registry;
 use hookgate_providers::transforms;
 use hookgate_worker::hosted::{
-    ApiUse, ParsedSections, RemoteQueues, RoutedSource, WorkerPlan, WorkerSections, tables,
+    ApiUse, ParsedSections, RemoteQueues, RoutedSource, WorkerPlan, WorkerSections,
 };
 use hookgate_worker_aws::client::AccessKey;
 use hookgate_worker_aws::sqs::QueueSettings as RemoteQueue;
@@ -25,17 +25,8 @@ use super::{Config, LoadedConfig};
 impl WorkerSettings {
     /// Moves the worker's sections out of `config`.
     pub(super) fn take(config: &mut Config, directory: &Path, aws_proxy: Option<Proxy>) -> Self {
-        let tenants = config.tenants.iter_mut().map(|(name, tenant)| {
-            let (destinations, routes) = (take(&mut tenant.destinations), take(&mut tenant.routes));
-            (
-                name.clone(),
-                tables::Tenant {
-                    destinations,
-                    routes,
-                    unmatched: tenant.unmatched,
-                },
-            )
-        });
+        let tenants = config.tenants.iter_mut();
+        let tenants = tenants.map(|(name, tenant)| (name.clone(), tenant.take_delivery()));
         let admin_listen = config.worker.admin_listen;
         let sqs = &config.queue.sqs;
         let parsed = ParsedSections {

@@ -1,7 +1,6 @@
 //! Tests the leases for typical providers, and the other policy rules at their boundaries.
 
 use super::*;
-use crate::secret::SecretMap;
 
 const S: Duration = Duration::from_secs(1);
 
@@ -12,40 +11,10 @@ fn provider(says: &str) -> ProviderFacts {
 }
 
 fn source() -> SourceSettings {
-    use hookgate_backend::delivery::{Name, Ordering};
-    use hookgate_ingest::tenants::ClaimOutage;
-    SourceSettings {
-        senders: crate::senders::SenderSettings::default(),
-        limits: hookgate_ingest::tenants::TenantLimits::default(),
-        tenant: Name::new("acme").unwrap(),
-        name: Name::new("s").unwrap(),
-        plugin: "p".into(),
-        secrets: SecretMap::default(),
-        key_forms: BTreeMap::new(),
-        public_url: None,
-        options: BTreeMap::new(),
-        ordering: Ordering::Key,
-        ordering_key: None,
-        signed_body: None,
-        max_age: None,
-        max_future: 300 * S,
-        no_event_id: None,
-        same_id_other_body: None,
-        repeat: None,
-        in_flight: None,
-        claim_outage: ClaimOutage::Reject,
-        redelivery: false,
-        redelivery_after: None,
-        overload: None,
-        max_body: None,
-        claim_ttl: None,
-        content_ttl: None,
-        key_hosts: Vec::new(),
-        sign_challenges: false,
-        allow_weak_key: false,
-        keep_signature: false,
-        history: hookgate_ingest::tenants::SourceHistory::default(),
-    }
+    let config = toml::from_str("tenants.acme.sources.s.plugin = 'p'").unwrap();
+    let mut problems = crate::Problems::of("hookgate.toml".as_ref());
+    let mut settings = crate::validate::validate(config, "".as_ref(), &mut problems);
+    settings.sources.remove(0)
 }
 
 fn resolved(says: &str) -> SourcePolicy {
