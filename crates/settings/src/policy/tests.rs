@@ -13,8 +13,8 @@ fn provider(says: &str) -> ProviderFacts {
 fn source() -> SourceSettings {
     let config = toml::from_str("tenants.acme.sources.s.plugin = 'p'").unwrap();
     let mut problems = crate::Problems::of("hookgate.toml".as_ref());
-    let mut settings = crate::validate::validate(config, "".as_ref(), &mut problems);
-    settings.sources.remove(0)
+    let settings = crate::validate::validate(config, "".as_ref(), &mut problems);
+    settings.sources[0].clone()
 }
 
 fn resolved(says: &str) -> SourcePolicy {
