@@ -1,6 +1,5 @@
 //! The types of the API's values, and a description of them that programs can inspect.
 
-mod destination;
 mod scalar;
 mod secret;
 mod source;
@@ -8,12 +7,13 @@ mod transform;
 
 use std::collections::BTreeMap;
 
-pub use self::destination::HIDDEN;
-pub use self::scalar::{NumberOrText, Timestamp, typed_text};
-pub use self::secret::{Secret, SecretFields, SecretReference, StoredSecret};
-pub use self::source::ClientCertificate;
-pub use self::transform::TransformOptions;
-use crate::route::Patterns;
+pub use scalar::{NumberOrText, Timestamp, typed_text};
+pub use secret::{Secret, SecretFields, SecretReference, StoredSecret};
+pub use source::ClientCertificate;
+pub use transform::TransformOptions;
+
+/// Replaces a value that a response must not show.
+pub const HIDDEN: &str = "hidden";
 
 /// The tokens that may set a field.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -113,10 +113,6 @@ impl ApiValue for bool {
 
 impl ApiValue for NumberOrText {
     const KIND: Kind = Kind::NumberOrText;
-}
-
-impl ApiValue for Patterns {
-    const KIND: Kind = Kind::List(&Kind::Text);
 }
 
 impl ApiValue for TransformOptions {

@@ -18,6 +18,8 @@
 mod declare;
 
 #[cfg(feature = "api")]
+mod addresses;
+#[cfg(feature = "api")]
 pub mod api;
 mod credentials;
 mod destination;

@@ -2,6 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
+#[cfg(feature = "api")]
+use crate::api::{ApiValue, Kind};
+
 settings! {
     /// Routes select the destinations of an event. An event is delivered to the destinations of all matching routes. In a
     /// pattern, `*` matches any text.
@@ -71,4 +74,9 @@ pub enum Unmatched {
     Park,
     /// The event is recorded as filtered.
     Skip,
+}
+
+#[cfg(feature = "api")]
+impl ApiValue for Patterns {
+    const KIND: Kind = Kind::List(&Kind::Text);
 }

@@ -169,3 +169,25 @@ pub struct ClientCertificateTable {
     /// The allowed names. One must be a DNS name or URI of the certificate, or its common name if it has neither. Required.
     pub names: Vec<String>,
 }
+
+#[cfg(feature = "api")]
+impl SourceSettings {
+    /// Takes the values that `later` has for this source's secrets, if both use them in the same way.
+    pub fn take_secrets(&mut self, later: &Self) {
+        if (&self.plugin, &self.key_forms) != (&later.plugin, &later.key_forms) {
+            return;
+        }
+        for (name, values) in self.secrets.iter_mut().flatten() {
+            if let Some(new) = later.secrets.as_ref().and_then(|secrets| secrets.get(name)) {
+                values.clone_from(new);
+            }
+        }
+    }
+
+    /// Removes the values whose overlap has ended.
+    pub fn remove_expired(&mut self, now: u64) {
+        for values in self.secrets.iter_mut().flat_map(BTreeMap::values_mut) {
+            values.retain(|value| value.expires_at().is_none_or(|end| end.0 > now));
+        }
+    }
+}

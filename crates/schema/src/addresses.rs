@@ -4,11 +4,9 @@ use std::collections::BTreeMap;
 
 use http::Uri;
 
+use crate::api::HIDDEN;
 use crate::credentials::OAuth2Client;
 use crate::destination::DestinationSettings;
-
-/// Replaces a value that a response must not show.
-pub const HIDDEN: &str = "hidden";
 
 impl DestinationSettings {
     /// Returns whether `transform` names anything but a built-in transform.
