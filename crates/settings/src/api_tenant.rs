@@ -87,11 +87,7 @@ impl LoadedConfig {
             .map(|(_, config)| config)
             .unwrap_or_default();
         let written = config.tenants.entry(tenant.name.clone()).or_default();
-        let delivery = tables::Tenant {
-            destinations: take(&mut written.destinations),
-            routes: take(&mut written.routes),
-            unmatched: written.unmatched,
-        };
+        let delivery = written.take_delivery();
         ApiTenant {
             sources: validate::api_tenant(config, &self.settings, &mut problems),
             problems,
@@ -133,7 +129,7 @@ impl LoadedConfig {
         let sources = worker::routed(&tenant.sources, &self.problems.none());
         let sections = &self.settings.worker.sections;
         RouteCoverage {
-            skips_by_default: sections.unmatched() == tables::Unmatched::Skip,
+            skips_by_default: sections.unmatched() == hookgate_schema::Unmatched::Skip,
             warnings: sections.partly_routed(&config.name, tenant.delivery, &sources),
         }
     }
