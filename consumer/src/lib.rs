@@ -265,6 +265,14 @@ pub mod parking {
         //! store through its admin listener.
 
         pub use hookgate_parking::file::FileParking;
+
+        pub mod repair {
+            //! Verifies the rows of a parking file, and makes the rows that were saved from a damaged one consistent again.
+
+            pub use hookgate_parking::file::repair::{
+                adopt, assign_id, describe_damaged, rebuild, verify,
+            };
+        }
     }
 
     pub mod postgres {
