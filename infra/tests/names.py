@@ -39,26 +39,28 @@ for file in (root / "crates/telemetry/src").glob("*.rs"):
         if not any(re.fullmatch(rf"hookgate_{name}(_seconds|_bytes)?(_total)?", listed) for listed in metrics):
             problems.append(f"docs/reference/metrics.md lacks `hookgate_{name}`: give it a series in `used` of crates/telemetry/src/tests.rs")
 
-# The worker's, from the code: `register(NAME, …, self.FIELD.clone())`, each field of a type.
+# The worker's, from the code: the fields of `metrics!`, and the history's calls of `register`.
 worker_telemetry = text("crates/engine/src/telemetry.rs")
 prefix = re.search(r'Registry::with_prefix\("(\w+)"\)', worker_telemetry).group(1)
 labels_of = {
-    name: set(re.findall(r"^    (\w+):", body, re.M))
-    for name, body in re.findall(r"^struct (\w+Labels) \{\n(.*?)^\}", worker_telemetry, re.M | re.S)
+    name: set(re.findall(r"^    pub (\w+):", body, re.M))
+    for name, body in re.findall(r"struct (\w+Labels) \{\n(.*?)^\}", text("crates/engine/src/telemetry/labels.rs"), re.M | re.S)
 }
+metric_field = re.compile(r"^    (?:pub\S* )?(\w+): (Family<.*>|Counter|Gauge|Histogram)(?: = .*)?,$", re.M)
+declarations = text("crates/engine/src/telemetry/metrics.rs").split("\nmetrics! {")[1]
+declared = metric_field.findall(declarations)
+history_metrics = text("crates/interfaces/src/history/metrics.rs")
+types = dict(metric_field.findall(history_metrics))
+for name, unit, field in re.findall(r'\.register(?:_with_unit)?\(\s*"(\w+)",\s*"[^"]*",\s*(?:Unit::(\w+),\s*)?self\.(\w+)', history_metrics):
+    declared.append(("_".join(filter(None, [name, unit.lower()])), types[field]))
+if len(declared) != declarations.count("///") + len(re.findall(r"(?:to|registry)\.register", history_metrics)):
+    sys.exit("the worker registers metrics that cannot be read\nhint: compare this script with the files that it reads")
 worker_metrics = {}
-for file in ["crates/engine/src/telemetry.rs", "crates/engine/src/telemetry/backlog.rs", "crates/interfaces/src/history/metrics.rs"]:
-    types = dict(re.findall(r"^    (?:pub\S* )?(\w+): ((?:Family<.*>|Counter|Gauge|Histogram)),$", text(file), re.M))
-    registered = re.findall(
-        r'(?:to|registry)\.register(?:_with_unit)?\(\s*"(\w+)",\s*"[^"]*",\s*(?:Unit::(\w+),\s*)?(?:self|all)\.(\w+)(?:\.clone\(\))?,?\s*\)', text(file)
-    )
-    if len(registered) != len(re.findall(r"(?:to|registry)\.register", text(file))):
-        sys.exit(f"{file} registers metrics that cannot be read\nhint: compare this script with it")
-    for name, unit, field in registered:
-        name = "_".join(filter(None, [prefix, name, unit.lower()])) + ("_total" if "Counter" in types[field] else "")
-        worker_metrics[name] = next((labels for of, labels in labels_of.items() if of in types[field]), set())
-        if "Histogram" in types[field]:
-            histograms.add(name)
+for name, kind in declared:
+    name = f"{prefix}_{name}" + ("_total" if "Counter" in kind else "")
+    worker_metrics[name] = next((labels for of, labels in labels_of.items() if of in kind), set())
+    if "Histogram" in kind:
+        histograms.add(name)
 # Both programs register the metrics of crates/trace, each under its own prefix.
 worker_metrics |= {name.replace("hookgate", prefix, 1): labels for name, labels in metrics.items() if name.startswith("hookgate_trace_")}
 
@@ -71,7 +73,7 @@ for file in (root / "infra/kubernetes").rglob("*.yaml"):
 used_of_worker = {name for name in used if name.startswith(f"{prefix}_")}
 used -= used_of_worker
 same("infra", used, set(metrics), "docs/reference/metrics.md (counters end in _total)")
-same("infra", used_of_worker, set(worker_metrics), "crates/engine/src/telemetry.rs (counters end in _total)")
+same("infra", used_of_worker, set(worker_metrics), "crates/engine/src/telemetry/metrics.rs (counters end in _total)")
 
 if len(sys.argv) > 1:
     told = {
