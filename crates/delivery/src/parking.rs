@@ -20,6 +20,7 @@ pub mod damaged;
 pub mod error;
 pub mod items;
 pub mod kept;
+pub mod store;
 pub mod unrouted;
 pub mod view;
 
@@ -104,6 +105,20 @@ pub struct ParkedEvent {
     /// Whether the deletion of the event's message is confirmed. Until then, the queue may redeliver the message.
     #[serde(default)]
     pub acknowledged: bool,
+}
+
+impl ParkedEvent {
+    /// Returns the record of an event that has not failed, and whose message has not been deleted yet.
+    #[doc(hidden)]
+    pub fn waiting(event: Event, done: Vec<String>, now: u64) -> Self {
+        Self {
+            event,
+            parked_at: now,
+            failed: None,
+            done,
+            acknowledged: false,
+        }
+    }
 }
 
 /// The state of a parked key.

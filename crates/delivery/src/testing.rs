@@ -15,6 +15,9 @@ use http::StatusCode;
 
 use crate::event::Event;
 use crate::outcome::{Counting, FailedAttempt, Failure, FailureCause};
+use crate::parking::backlog::key::{AddReason, NewEntry};
+use crate::parking::backlog::record::{BacklogEntry, EntryRoute};
+use crate::parking::backlog::route_check::RouteCheck;
 use crate::parking::command::{Command, CommandKind, KeyFilter, Report};
 use crate::parking::{FailureRecord, ParkedEvent, ParkedTotals, Parking};
 
@@ -61,6 +64,25 @@ pub fn sample(group: &str, id: &str, sequence: u64) -> Event {
         body: bytes::Bytes::new(),
     };
     Event::new(message, format!("body of {id}"), &sequence.to_string(), 1)
+}
+
+impl NewEntry {
+    /// Returns an entry at the event's position in the queue.
+    pub fn sample(event: Event, added_at: u64, route: EntryRoute, reason: AddReason) -> Self {
+        Self {
+            position: event.sequence.clone(),
+            entry: BacklogEntry {
+                event,
+                added_at,
+                route,
+                moved_from: None,
+                failed: None,
+            },
+            is_guarded: false,
+            check: RouteCheck::default(),
+            reason,
+        }
+    }
 }
 
 impl FailedAttempt {

@@ -16,9 +16,10 @@ use hookgate_delivery::destination::Deliver;
 use hookgate_delivery::parking::backlog::key::AddReason;
 use hookgate_delivery::parking::backlog::record::BacklogId;
 use hookgate_delivery::parking::{Parking, ParkingError};
+use hookgate_interfaces::reserved::ReservedKey;
 use hookgate_message::Received;
 use notification::{Notification, NotificationKind};
-use store::{INCIDENTS, Incident, IncidentStage, OF_DESTINATION};
+use store::{Incident, IncidentStage};
 use tokio::time::sleep;
 
 use crate::reshape::input::InputCache;
@@ -135,7 +136,8 @@ impl<'a, D: Deliver, P: Parking> Notifier<'a, D, P> {
                 active.health.rewind(wall_ms());
             }
             let store = &*self.worker.runtime.backlog.store;
-            for (due, key) in store.due(INCIDENTS, MAX_INCIDENTS).await? {
+            let incidents = ReservedKey::Incidents.encode();
+            for (due, key) in store.due(&incidents, MAX_INCIDENTS).await? {
                 if due > now + MAX_SKEW {
                     limit_due_time(Incident::read(store, &key).await?).await?;
                 }
@@ -154,7 +156,8 @@ impl<'a, D: Deliver, P: Parking> Notifier<'a, D, P> {
                     now,
                 )
             };
-            let Some(key) = failures().map(|_| format!("{OF_DESTINATION}{name}")) else {
+            let Some(key) = failures().map(|_| ReservedKey::DestinationIncident(name).encode())
+            else {
                 continue;
             };
             let tenant = owner(routing, name);
@@ -205,13 +208,12 @@ impl<'a, D: Deliver, P: Parking> Notifier<'a, D, P> {
             wall_ms(),
             HashMap::new(),
         );
-        for (due, key) in store.due(INCIDENTS, MAX_INCIDENTS).await? {
+        let incidents = ReservedKey::Incidents.encode();
+        for (due, key) in store.due(&incidents, MAX_INCIDENTS).await? {
             if due > now {
                 break;
             }
-            let active = key
-                .strip_prefix(OF_DESTINATION)
-                .and_then(|name| routing.get(name));
+            let active = ReservedKey::incident_destination(&key).and_then(|name| routing.get(name));
             let may_recover = active
                 .filter(|active| due + SETTLING < now && !active.destination.breaker.is_paused());
             let delivered_at = may_recover.map_or(0, |active| active.health.delivered_at());

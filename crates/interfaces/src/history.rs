@@ -11,6 +11,8 @@ use hookgate_message::{Message, Received};
 pub use metrics::RecorderMetrics;
 use serde::{Deserialize, Serialize};
 
+use crate::reserved::ReservedKey;
+
 /// Receives a worker's records. Recording neither blocks nor fails.
 #[async_trait]
 pub trait HistorySink: Send + Sync {
@@ -46,7 +48,7 @@ impl HistorySink for NoHistory {
 /// Returns the name of the backlog in which a tenant's events wait while the tenant is paused, or a worker does not know
 /// their routes. Steps have it as their destination. No destination of a tenant can have this name.
 pub fn held_backlog(tenant: &str) -> String {
-    format!("{tenant}/(held)")
+    ReservedKey::HeldBacklog(tenant).encode()
 }
 
 /// Something that happened to an event at one destination, or at all of them.

@@ -3,4 +3,5 @@
 
 pub mod history;
 pub mod payloads;
+pub mod reserved;
 pub mod trace_metrics;

@@ -1,12 +1,11 @@
-//! Opens the parking store that the settings select, and dispatches calls to it.
+//! Opens the parking store that the settings select.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use hookgate_delivery::event::Event;
+use hookgate_delivery::parking::ParkingError;
 use hookgate_delivery::parking::backlog::store::BacklogStore;
-use hookgate_delivery::parking::command::{Audit, Change};
-use hookgate_delivery::parking::{BacklogHandle, Key, ParkedEvent, Parking, ParkingError};
+use hookgate_delivery::parking::store::BuiltInStore;
 use hookgate_net::proxy::Proxy;
 use hookgate_postgres::DatabaseSettings;
 
@@ -103,85 +102,16 @@ impl AnyParking {
     }
 }
 
-/// Calls a method of the store. The futures of remote stores are boxed, because they are large and would otherwise
-/// increase the size of every event's future.
-macro_rules! dispatch {
-    ($self:ident.$method:ident($($argument:expr),*)) => {
-        match $self {
-            AnyParking::File(store) => store.$method($($argument),*).await,
-            AnyParking::Table(store) => Box::pin(store.$method($($argument),*)).await,
-            AnyParking::Database(store) => Box::pin(store.$method($($argument),*)).await,
+impl BuiltInStore for AnyParking {
+    fn as_store(&self) -> &dyn BacklogStore {
+        match self {
+            Self::File(store) => store,
+            Self::Table(store) => &**store,
+            Self::Database(store) => &**store,
         }
-    };
-}
-
-impl Parking for AnyParking {
-    async fn park(&self, parked: &ParkedEvent, now: u64) -> Result<(), ParkingError> {
-        dispatch!(self.park(parked, now))
     }
 
-    async fn follow(&self, event: &Event, now: u64) -> Result<bool, ParkingError> {
-        dispatch!(self.follow(event, now))
-    }
-
-    async fn key(&self, group: &str) -> Result<Option<Key>, ParkingError> {
-        dispatch!(self.key(group))
-    }
-
-    async fn keys(
-        &self,
-        after: Option<&str>,
-        limit: usize,
-    ) -> Result<Vec<(String, Key)>, ParkingError> {
-        dispatch!(self.keys(after, limit))
-    }
-
-    async fn events(
-        &self,
-        group: &str,
-        after: Option<&str>,
-        limit: usize,
-    ) -> Result<Vec<ParkedEvent>, ParkingError> {
-        dispatch!(self.events(group, after, limit))
-    }
-
-    async fn take(&self, group: &str, now: u64) -> Result<Option<Key>, ParkingError> {
-        dispatch!(self.take(group, now))
-    }
-
-    async fn finish(&self, group: &str, sequence: &str) -> Result<bool, ParkingError> {
-        dispatch!(self.finish(group, sequence))
-    }
-
-    async fn acknowledged(&self, event: &Event) -> Result<(), ParkingError> {
-        dispatch!(self.acknowledged(event))
-    }
-
-    async fn fail_again(&self, parked: &ParkedEvent) -> Result<(), ParkingError> {
-        dispatch!(self.fail_again(parked))
-    }
-
-    async fn done(&self, known_by: &str) -> Result<Vec<String>, ParkingError> {
-        dispatch!(self.done(known_by))
-    }
-
-    async fn progress(&self, known_by: &str, done: &[String]) -> Result<(), ParkingError> {
-        dispatch!(self.progress(known_by, done))
-    }
-
-    async fn forget(&self, known_by: &str) -> Result<(), ParkingError> {
-        dispatch!(self.forget(known_by))
-    }
-
-    async fn change(&self, change: &Change) -> Result<(), ParkingError> {
-        dispatch!(self.change(change))
-    }
-
-    async fn audit(&self, limit: usize) -> Result<Vec<Audit>, ParkingError> {
-        dispatch!(self.audit(limit))
-    }
-
-    fn backlog(&self) -> Option<BacklogHandle> {
-        Some(BacklogHandle(self.backlog_store()))
+    fn to_shared(&self) -> Arc<dyn BacklogStore> {
+        self.backlog_store()
     }
 }

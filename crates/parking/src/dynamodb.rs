@@ -24,23 +24,25 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use aws_config::retry::RetryConfig;
 use aws_sdk_dynamodb::Client;
 use aws_sdk_dynamodb::types::builders::TransactWriteItemBuilder;
 use aws_sdk_dynamodb::types::{AttributeValue, Delete, TransactWriteItem};
 use hookgate_delivery::event::Event;
+use hookgate_delivery::failpoint;
 use hookgate_delivery::parking::backlog::store::BacklogStore as _;
 use hookgate_delivery::parking::command::{Audit, Change, Step};
+use hookgate_delivery::parking::store::ParkedStore;
 use hookgate_delivery::parking::{
-    FINISHED, Key, KeyState, MAX_LEASE_AHEAD, NEXT_PLACE, ParkedEvent, Parking, ParkingError,
-    damaged, lease_duration,
+    FINISHED, Key, KeyState, MAX_LEASE_AHEAD, NEXT_PLACE, ParkedEvent, ParkingError, damaged,
+    lease_duration,
 };
-use hookgate_delivery::{failpoint, parked_in_backlog};
 use hookgate_net::proxy::Proxy;
 use hookgate_worker_aws::client::ClientSettings;
 use record::{
-    EventState, Item, as_bytes, as_number, as_text, done_at, done_item, event_at, is_acknowledged,
-    key_at, marker_at, number, parked_key, part_at, read, text, unpacked,
+    EventState, Item, as_bytes, as_number, as_text, at, done_at, done_item, event_at,
+    is_acknowledged, key_at, marker_at, number, parked_key, part_at, read, text, unpacked,
 };
 
 /// The maximum number of attempts for an operation that conflicts with another transaction.
@@ -168,7 +170,7 @@ impl DynamoParking {
                 .await?;
         }
         for sequence in &step.remove {
-            self.finish(&step.group, sequence).await?;
+            self.remove_event(&step.group, sequence).await?;
         }
         self.set_state(&step.group, step.state, change).await
     }
@@ -191,10 +193,9 @@ impl DynamoParking {
     }
 }
 
-impl Parking for DynamoParking {
-    parked_in_backlog!();
-
-    async fn park(&self, parked: &ParkedEvent, now: u64) -> Result<(), ParkingError> {
+#[async_trait]
+impl ParkedStore for DynamoParking {
+    async fn park_event(&self, parked: &ParkedEvent, now: u64) -> Result<(), ParkingError> {
         let group = parked.event.group();
         let key = self.update(
             key_at(group),
@@ -211,18 +212,13 @@ impl Parking for DynamoParking {
         self.add(parked.clone(), key, Some(marker)).await.map(drop)
     }
 
-    async fn follow(&self, event: &Event, now: u64) -> Result<bool, ParkingError> {
+    async fn append_if_parked(&self, event: &Event, now: u64) -> Result<bool, ParkingError> {
         // Most keys are not parked.
         if self.get(key_at(event.group())).await?.is_none() {
             return Ok(false);
         }
-        let parked = ParkedEvent {
-            event: event.clone(),
-            parked_at: now,
-            failed: None,
-            done: self.done(event.known_by()).await?,
-            acknowledged: false,
-        };
+        let done = self.read_progress(event.known_by()).await?;
+        let parked = ParkedEvent::waiting(event.clone(), done, now);
         let key = self.update(
             key_at(event.group()),
             "ADD events :one",
@@ -232,7 +228,7 @@ impl Parking for DynamoParking {
         self.add(parked, key, None).await
     }
 
-    async fn take(&self, group: &str, now: u64) -> Result<Option<Key>, ParkingError> {
+    async fn lease_key(&self, group: &str, now: u64) -> Result<Option<Key>, ParkingError> {
         let until = now + u64::try_from(lease_duration().as_millis()).unwrap_or(u64::MAX);
         self.update_key(
             group,
@@ -249,7 +245,7 @@ impl Parking for DynamoParking {
         .await
     }
 
-    async fn finish(&self, group: &str, sequence: &str) -> Result<bool, ParkingError> {
+    async fn remove_event(&self, group: &str, sequence: &str) -> Result<bool, ParkingError> {
         for _ in 0..ROUNDS {
             let head = self.get(event_at(group, sequence)).await?;
             let key = self.get(key_at(group)).await?;
@@ -302,7 +298,7 @@ impl Parking for DynamoParking {
         Err(self.broken("an event was modified concurrently on every attempt to remove it"))
     }
 
-    async fn acknowledged(&self, event: &Event) -> Result<(), ParkingError> {
+    async fn mark_acknowledged(&self, event: &Event) -> Result<(), ParkingError> {
         let mut sequence = event.sequence.clone();
         loop {
             let at = event_at(event.group(), &sequence);
@@ -320,13 +316,13 @@ impl Parking for DynamoParking {
             }
             if self.get(at).await?.is_none() {
                 // The event was removed in the meantime, so its progress record is no longer needed.
-                return self.forget(event.known_by()).await;
+                return self.delete_progress(event.known_by()).await;
             }
             sequence.push(NEXT_PLACE);
         }
     }
 
-    async fn fail_again(&self, parked: &ParkedEvent) -> Result<(), ParkingError> {
+    async fn record_failure(&self, parked: &ParkedEvent) -> Result<(), ParkingError> {
         let (group, sequence) = (parked.event.group(), &parked.event.sequence);
         let event = self.update(
             event_at(group, sequence),
@@ -359,27 +355,91 @@ impl Parking for DynamoParking {
         Err(self.broken("new events of the key interrupted every attempt to stop its retry"))
     }
 
-    async fn done(&self, known_by: &str) -> Result<Vec<String>, ParkingError> {
+    async fn read_progress(&self, known_by: &str) -> Result<Vec<String>, ParkingError> {
         match self.get(done_at(known_by)).await? {
             Some(item) => Ok(serde_json::from_str(read(&item, "done", as_text)?)?),
             None => Ok(Vec::new()),
         }
     }
 
-    async fn progress(&self, known_by: &str, done: &[String]) -> Result<(), ParkingError> {
+    async fn write_progress(&self, known_by: &str, done: &[String]) -> Result<(), ParkingError> {
         self.put(done_item(known_by, done)?).await
     }
 
-    async fn forget(&self, known_by: &str) -> Result<(), ParkingError> {
+    async fn delete_progress(&self, known_by: &str) -> Result<(), ParkingError> {
         self.delete(done_at(known_by)).await
     }
 
-    async fn audit(&self, limit: usize) -> Result<Vec<Audit>, ParkingError> {
+    async fn audit_records(&self, limit: usize) -> Result<Vec<Audit>, ParkingError> {
         let latest = self.partition("audit").scan_index_forward(false);
         let records = self.items(latest, limit).await?;
         let all = records
             .iter()
             .map(|item| Ok(serde_json::from_str(read(item, "record", as_text)?)?));
         all.collect()
+    }
+
+    async fn key_for_all(&self, group: &str) -> Result<Option<Key>, ParkingError> {
+        let found = self.get(key_at(group)).await?;
+        found.as_ref().map(parked_key).transpose()
+    }
+
+    async fn keys_for_all(
+        &self,
+        after: Option<&str>,
+        limit: usize,
+    ) -> Result<Vec<(String, Key)>, ParkingError> {
+        let mut query = self.partition("keys");
+        if let Some(after) = after.filter(|after| !after.is_empty()) {
+            query = query
+                .key_condition_expression("pk = :pk AND sk > :after")
+                .expression_attribute_values(":after", text(after));
+        }
+        let items = self.items(query, limit).await?;
+        let page = items.iter().map(|item| {
+            let group = read(item, "sk", as_text)?;
+            Ok((group.to_owned(), parked_key(item)?))
+        });
+        page.collect()
+    }
+
+    async fn events_for_all(
+        &self,
+        group: &str,
+        after: Option<&str>,
+        limit: usize,
+    ) -> Result<Vec<ParkedEvent>, ParkingError> {
+        // `!` sorts before every character of a sequence number, and `$` sorts after `#`.
+        let query = self
+            .partition(&format!("key#{group}"))
+            .key_condition_expression("pk = :pk AND sk BETWEEN :first AND :last")
+            .expression_attribute_values(
+                ":first",
+                text(format!("e#{}!", after.unwrap_or_default())),
+            )
+            .expression_attribute_values(":last", text("e$"));
+        for _ in 0..ROUNDS {
+            let (heads, mut events) = (self.items(query.clone(), limit).await?, Vec::new());
+            for head in &heads {
+                events.extend(self.parked(group, head).await?);
+            }
+            if events.len() == heads.len() {
+                return Ok(events);
+            }
+        }
+        Err(self.broken("part of an event was missing on every attempt to read it"))
+    }
+
+    async fn change_for_all(&self, change: &Change) -> Result<(), ParkingError> {
+        let mut record = at(
+            "audit",
+            &format!("{:020}#{:016x}", change.audit.at, fastrand::u64(..)),
+        );
+        record.insert("record".into(), text(serde_json::to_string(&change.audit)?));
+        self.put(record).await?;
+        for step in &change.steps {
+            self.step(step, change).await?;
+        }
+        Ok(())
     }
 }

@@ -14,20 +14,24 @@ pub(crate) mod tables;
 #[cfg(feature = "testing")]
 mod testing;
 
+use std::ops::Bound::{Excluded, Unbounded};
 use std::path::Path;
 use std::sync::Arc;
 
+use async_trait::async_trait;
 use backlog_tables::BacklogTables;
 use database::ParkingFile;
 use hookgate_delivery::event::Event;
+use hookgate_delivery::failpoint;
 use hookgate_delivery::parking::backlog::store::BacklogStore as _;
 use hookgate_delivery::parking::command::{Audit, Change};
-use hookgate_delivery::parking::{Key, KeyState, ParkedEvent, Parking, ParkingError};
-use hookgate_delivery::{failpoint, parked_in_backlog};
+use hookgate_delivery::parking::damaged::parked_or_placeholder;
+use hookgate_delivery::parking::store::ParkedStore;
+use hookgate_delivery::parking::{Key, KeyState, ParkedEvent, ParkingError};
 use read_queue::ReadQueue;
 use redb::{ReadTransaction, ReadableTable as _, TableDefinition};
 use serde::de::DeserializeOwned;
-use tables::{AUDIT, PROGRESS, Tables, json};
+use tables::{AUDIT, EVENTS, KEYS, PROGRESS, Tables, json};
 
 /// A parking store in a local database file.
 #[derive(Clone)]
@@ -152,15 +156,14 @@ impl FileParking {
     }
 }
 
-impl Parking for FileParking {
-    parked_in_backlog!();
-
-    async fn park(&self, parked: &ParkedEvent, now: u64) -> Result<(), ParkingError> {
+#[async_trait]
+impl ParkedStore for FileParking {
+    async fn park_event(&self, parked: &ParkedEvent, now: u64) -> Result<(), ParkingError> {
         let parked = parked.clone();
         self.keep(move |tables| tables.park(parked, now)).await
     }
 
-    async fn follow(&self, event: &Event, now: u64) -> Result<bool, ParkingError> {
+    async fn append_if_parked(&self, event: &Event, now: u64) -> Result<bool, ParkingError> {
         // Most keys are not parked.
         if self.key_for_all(event.group()).await?.is_none() {
             return Ok(false);
@@ -169,49 +172,99 @@ impl Parking for FileParking {
         self.keep(move |tables| tables.follow(event, now)).await
     }
 
-    async fn take(&self, group: &str, _now: u64) -> Result<Option<Key>, ParkingError> {
+    async fn lease_key(&self, group: &str, _now: u64) -> Result<Option<Key>, ParkingError> {
         // No lease is needed, because only one worker can open the file.
         let key = self.key_for_all(group).await?;
         Ok(key.filter(|key| key.state == KeyState::Retry))
     }
 
-    async fn finish(&self, group: &str, sequence: &str) -> Result<bool, ParkingError> {
+    async fn remove_event(&self, group: &str, sequence: &str) -> Result<bool, ParkingError> {
         let (group, sequence) = (group.to_owned(), sequence.to_owned());
         self.write(move |tables| tables.finish(&group, &sequence))
             .await
     }
 
-    async fn acknowledged(&self, event: &Event) -> Result<(), ParkingError> {
+    async fn mark_acknowledged(&self, event: &Event) -> Result<(), ParkingError> {
         let event = event.clone();
         self.write(move |tables| tables.acknowledged(&event)).await
     }
 
-    async fn fail_again(&self, parked: &ParkedEvent) -> Result<(), ParkingError> {
+    async fn record_failure(&self, parked: &ParkedEvent) -> Result<(), ParkingError> {
         let parked = parked.clone();
         self.write(move |tables| tables.fail_again(parked)).await
     }
 
-    async fn done(&self, known_by: &str) -> Result<Vec<String>, ParkingError> {
+    async fn read_progress(&self, known_by: &str) -> Result<Vec<String>, ParkingError> {
         Ok(self.get(PROGRESS, known_by).await?.unwrap_or_default())
     }
 
-    async fn progress(&self, known_by: &str, done: &[String]) -> Result<(), ParkingError> {
+    async fn write_progress(&self, known_by: &str, done: &[String]) -> Result<(), ParkingError> {
         let (known_by, done) = (known_by.to_owned(), done.to_vec());
         self.write(move |tables| tables.progress(&known_by, &done))
             .await
     }
 
-    async fn forget(&self, known_by: &str) -> Result<(), ParkingError> {
+    async fn delete_progress(&self, known_by: &str) -> Result<(), ParkingError> {
         let known_by = known_by.to_owned();
         self.write(move |tables| tables.forget(&known_by)).await
     }
 
-    async fn audit(&self, limit: usize) -> Result<Vec<Audit>, ParkingError> {
+    async fn audit_records(&self, limit: usize) -> Result<Vec<Audit>, ParkingError> {
         self.read(move |transaction| {
             let audit = transaction.open_table(AUDIT)?;
             let latest = audit.iter()?.rev().take(limit);
             latest.map(|entry| json(entry?.1.value())).collect()
         })
         .await
+    }
+
+    async fn key_for_all(&self, group: &str) -> Result<Option<Key>, ParkingError> {
+        self.get(KEYS, group).await
+    }
+
+    async fn keys_for_all(
+        &self,
+        after: Option<&str>,
+        limit: usize,
+    ) -> Result<Vec<(String, Key)>, ParkingError> {
+        let after = after.map(str::to_owned);
+        self.read(move |transaction| {
+            let keys = transaction.open_table(KEYS)?;
+            let from = after.as_deref().map_or(Unbounded, Excluded);
+            let page = keys
+                .range::<&str>((from, Unbounded))?
+                .take(limit)
+                .map(|entry| {
+                    let (group, key) = entry?;
+                    Ok((group.value().to_owned(), json(key.value())?))
+                });
+            page.collect()
+        })
+        .await
+    }
+
+    async fn events_for_all(
+        &self,
+        group: &str,
+        after: Option<&str>,
+        limit: usize,
+    ) -> Result<Vec<ParkedEvent>, ParkingError> {
+        let (group, after) = (group.to_owned(), after.unwrap_or_default().to_owned());
+        self.read(move |transaction| {
+            let (events, next_group) = (transaction.open_table(EVENTS)?, format!("{group}\0"));
+            let range = (Excluded((&*group, &*after)), Excluded((&*next_group, "")));
+            let page = events.range(range)?.take(limit);
+            page.map(|row| {
+                let (at, bytes) = row?;
+                Ok(parked_or_placeholder(&group, at.value().1, bytes.value()))
+            })
+            .collect()
+        })
+        .await
+    }
+
+    async fn change_for_all(&self, change: &Change) -> Result<(), ParkingError> {
+        let change = change.clone();
+        self.write(move |tables| tables.change(&change)).await
     }
 }

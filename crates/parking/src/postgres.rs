@@ -10,14 +10,17 @@ mod lookup;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
+use async_trait::async_trait;
 use hookgate_delivery::event::Event;
+use hookgate_delivery::failpoint;
 use hookgate_delivery::parking::backlog::store::BacklogStore as _;
 use hookgate_delivery::parking::command::{Audit, Change};
+use hookgate_delivery::parking::damaged::parked_or_placeholder;
+use hookgate_delivery::parking::store::ParkedStore;
 use hookgate_delivery::parking::{
-    FINISHED, Key, KeyState, MAX_LEASE_AHEAD, NEXT_PLACE, ParkedEvent, Parking, ParkingError,
-    checksum, lease_duration,
+    FINISHED, Key, KeyState, MAX_LEASE_AHEAD, NEXT_PLACE, ParkedEvent, ParkingError, checksum,
+    lease_duration,
 };
-use hookgate_delivery::{failpoint, parked_in_backlog};
 use hookgate_postgres::session::{Parameter, Session};
 use hookgate_postgres::{Database, DatabaseSettings};
 use tokio_postgres::Row;
@@ -185,10 +188,9 @@ async fn delete_progress(session: &Session<'_>, known_by: &str) -> Result<(), Pa
     Ok(session.rows(forget, &[&known_by]).await.map(drop)?)
 }
 
-impl Parking for PostgresParking {
-    parked_in_backlog!();
-
-    async fn park(&self, parked: &ParkedEvent, now: u64) -> Result<(), ParkingError> {
+#[async_trait]
+impl ParkedStore for PostgresParking {
+    async fn park_event(&self, parked: &ParkedEvent, now: u64) -> Result<(), ParkingError> {
         let (session, group) = (self.begin().await?, parked.event.group());
         // If the key already exists, the no-op update locks its row.
         let key = "
@@ -202,7 +204,7 @@ impl Parking for PostgresParking {
         Ok(session.commit(()).await?)
     }
 
-    async fn follow(&self, event: &Event, now: u64) -> Result<bool, ParkingError> {
+    async fn append_if_parked(&self, event: &Event, now: u64) -> Result<bool, ParkingError> {
         // Most keys are not parked.
         if self.key_for_all(event.group()).await?.is_none() {
             return Ok(false);
@@ -210,19 +212,14 @@ impl Parking for PostgresParking {
         let session = self.begin().await?;
         let is_parked = lock(&session, event.group()).await?;
         if is_parked {
-            let parked = ParkedEvent {
-                event: event.clone(),
-                parked_at: now,
-                failed: None,
-                done: read_progress(&session, event.known_by()).await?,
-                acknowledged: false,
-            };
+            let done = read_progress(&session, event.known_by()).await?;
+            let parked = ParkedEvent::waiting(event.clone(), done, now);
             add(&session, parked).await?;
         }
         Ok(session.commit(is_parked).await?)
     }
 
-    async fn take(&self, group: &str, now: u64) -> Result<Option<Key>, ParkingError> {
+    async fn lease_key(&self, group: &str, now: u64) -> Result<Option<Key>, ParkingError> {
         let take = "
             UPDATE {schema}.parked_keys SET taken_by = $2, taken_until = $3 + $4
             WHERE key = $1 AND is_retried AND (taken_by IS NULL OR taken_by = $2 OR taken_until < $3 OR taken_until > $5) RETURNING *";
@@ -238,13 +235,13 @@ impl Parking for PostgresParking {
         session.commit(taken).await?.first().map(key).transpose()
     }
 
-    async fn finish(&self, group: &str, sequence: &str) -> Result<bool, ParkingError> {
+    async fn remove_event(&self, group: &str, sequence: &str) -> Result<bool, ParkingError> {
         let session = self.begin().await?;
         let is_unparked = finish(&session, group, sequence).await?;
         Ok(session.commit(is_unparked).await?)
     }
 
-    async fn acknowledged(&self, event: &Event) -> Result<(), ParkingError> {
+    async fn mark_acknowledged(&self, event: &Event) -> Result<(), ParkingError> {
         let (session, group) = (self.begin().await?, event.group());
         lock(&session, group).await?;
         if let (sequence, true) = find_position(&session, event).await? {
@@ -257,7 +254,7 @@ impl Parking for PostgresParking {
         Ok(session.commit(()).await?)
     }
 
-    async fn fail_again(&self, parked: &ParkedEvent) -> Result<(), ParkingError> {
+    async fn record_failure(&self, parked: &ParkedEvent) -> Result<(), ParkingError> {
         let (event, record) = (&parked.event, checksum::encode(parked, None)?);
         let (session, group) = (self.begin().await?, event.group());
         lock(&session, group).await?;
@@ -282,25 +279,25 @@ impl Parking for PostgresParking {
         Ok(session.commit(()).await?)
     }
 
-    async fn done(&self, known_by: &str) -> Result<Vec<String>, ParkingError> {
+    async fn read_progress(&self, known_by: &str) -> Result<Vec<String>, ParkingError> {
         let session = Session::open(&self.database).await?;
         let done = read_progress(&session, known_by).await?;
         Ok(session.close(done)?)
     }
 
-    async fn progress(&self, known_by: &str, done: &[String]) -> Result<(), ParkingError> {
+    async fn write_progress(&self, known_by: &str, done: &[String]) -> Result<(), ParkingError> {
         let session = self.begin().await?;
         write_progress(&session, known_by, done).await?;
         Ok(session.commit(()).await?)
     }
 
-    async fn forget(&self, known_by: &str) -> Result<(), ParkingError> {
+    async fn delete_progress(&self, known_by: &str) -> Result<(), ParkingError> {
         let session = self.begin().await?;
         delete_progress(&session, known_by).await?;
         Ok(session.commit(()).await?)
     }
 
-    async fn audit(&self, limit: usize) -> Result<Vec<Audit>, ParkingError> {
+    async fn audit_records(&self, limit: usize) -> Result<Vec<Audit>, ParkingError> {
         let latest =
             "SELECT record::text FROM {schema}.parking_audit ORDER BY number DESC LIMIT $1";
         let latest = self.read(latest, &[&number(limit)]).await?;
@@ -308,5 +305,71 @@ impl Parking for PostgresParking {
             .iter()
             .map(|row| Ok(serde_json::from_str(row.try_get(0)?)?));
         latest.collect()
+    }
+
+    async fn key_for_all(&self, group: &str) -> Result<Option<Key>, ParkingError> {
+        let one = "SELECT * FROM {schema}.parked_keys WHERE key = $1";
+        self.read(one, &[&group])
+            .await?
+            .first()
+            .map(key)
+            .transpose()
+    }
+
+    async fn keys_for_all(
+        &self,
+        after: Option<&str>,
+        limit: usize,
+    ) -> Result<Vec<(String, Key)>, ParkingError> {
+        let page = "SELECT * FROM {schema}.parked_keys WHERE key > $1 ORDER BY key LIMIT $2";
+        let after = after.unwrap_or_default();
+        let page = self.read(page, &[&after, &number(limit)]).await?;
+        let page = page.iter().map(|row| Ok((row.try_get("key")?, key(row)?)));
+        page.collect()
+    }
+
+    async fn events_for_all(
+        &self,
+        group: &str,
+        after: Option<&str>,
+        limit: usize,
+    ) -> Result<Vec<ParkedEvent>, ParkingError> {
+        let page = "
+            SELECT record::text, acknowledged, sequence FROM {schema}.parked_events WHERE key = $1 AND sequence > $2
+            ORDER BY sequence LIMIT $3";
+        let after = after.unwrap_or_default();
+        let page = self.read(page, &[&group, &after, &number(limit)]).await?;
+        let page = page.into_iter().map(|row| {
+            Ok(ParkedEvent {
+                acknowledged: row.try_get(1)?,
+                ..parked_or_placeholder(
+                    group,
+                    row.try_get(2)?,
+                    row.try_get::<_, &str>(0)?.as_bytes(),
+                )
+            })
+        });
+        page.collect()
+    }
+
+    async fn change_for_all(&self, change: &Change) -> Result<(), ParkingError> {
+        let (session, rate) = (self.begin().await?, number(change.audit.rate));
+        let set = "UPDATE {schema}.parked_keys SET is_retried = $2, rate = $3, shares_rate = $4 WHERE key = $1";
+        for step in &change.steps {
+            for sequence in &step.remove {
+                finish(&session, &step.group, sequence).await?;
+            }
+            let is_retried = step.state == KeyState::Retry;
+            session
+                .rows(
+                    set,
+                    &[&step.group, &is_retried, &rate, &change.shares_rate()],
+                )
+                .await?;
+        }
+        let audit = "INSERT INTO {schema}.parking_audit (record) VALUES ($1::json)";
+        let record = serde_json::to_string(&change.audit)?;
+        session.rows(audit, &[&record]).await?;
+        Ok(session.commit(()).await?)
     }
 }

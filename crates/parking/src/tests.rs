@@ -8,6 +8,7 @@ use hookgate_delivery::parking::{
     FINISHED, FailureRecord, Key, KeyState, ParkedTotals, Parking, ParkingError, TAKEN, first,
 };
 use hookgate_delivery::testing::{NOON, amount, asked, command, failed, fill, ids, sample};
+use hookgate_interfaces::reserved::ReservedKey;
 use hookgate_postgres::DatabaseSettings;
 
 use super::dynamodb::DynamoParking;
@@ -297,4 +298,22 @@ async fn a_key_is_parked_only_once_a_synchronous_standby_has_it() {
     }
     let _standby = server.standby().unwrap();
     parked.await.unwrap();
+}
+
+#[test]
+fn reserved_keys_keep_their_released_encoding() {
+    for (key, stored) in [
+        (ReservedKey::FailureAge("e"), "failing:e"),
+        (ReservedKey::OwedDestinations("e"), "owed:e"),
+        (ReservedKey::HeldProgress("07", "e"), "held:07:e"),
+        (ReservedKey::SentItems(None, "app", "e"), "items:0:app:e"),
+        (ReservedKey::SentItems(Some(7), "app", "e"), "items:7:app:e"),
+        (ReservedKey::SkippedItems("app", "e"), "items:skipped:app:e"),
+        (ReservedKey::HeldBacklog("acme"), "acme/(held)"),
+        (ReservedKey::Incidents, "(incidents)"),
+        (ReservedKey::DestinationIncident("app"), "(destination)app"),
+        (ReservedKey::SourceIncident("acme", "gh"), "(source)acme/gh"),
+    ] {
+        assert_eq!(key.encode(), stored);
+    }
 }

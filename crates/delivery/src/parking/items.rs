@@ -8,6 +8,8 @@
 //! A mark is an item's position followed by a digest, so it does not match an item that a changed transform has put in the
 //! same position. Earlier releases ignore marks, and attempt a skipped item again.
 
+use hookgate_interfaces::reserved::ReservedKey;
+
 use super::{Parking, ParkingError};
 use crate::item::SEPARATOR;
 
@@ -19,16 +21,6 @@ pub fn finished_digest(progress: &[String]) -> Option<&String> {
     progress.iter().find(|value| !value.contains(SEPARATOR))
 }
 
-/// Returns the key of the progress record. `replay` is the id of the replay job that sends the event, if any.
-pub fn progress_key(replay: Option<u64>, destination: &str, effect: &str) -> String {
-    format!("items:{}:{destination}:{effect}", replay.unwrap_or(0))
-}
-
-/// Returns the key of the record of skipped items. It is separate so that a worker's progress cannot overwrite it.
-pub fn skipped_key(destination: &str, effect: &str) -> String {
-    format!("items:skipped:{destination}:{effect}")
-}
-
 /// A record that is left behind only takes up space, so its deletion is not retried.
 pub fn log_deletion(result: Result<(), ParkingError>) {
     if let Err(error) = result {
@@ -38,13 +30,17 @@ pub fn log_deletion(result: Result<(), ParkingError>) {
 
 /// Deletes the records of an event that no longer waits for a destination. An event without progress costs only one read.
 pub async fn forget_items(parking: &impl Parking, destination: &str, effect: &str) {
-    let key = progress_key(None, destination, effect);
+    let key = ReservedKey::SentItems(None, destination, effect).encode();
     if !parking
         .done(&key)
         .await
         .is_ok_and(|stored| stored.is_empty())
     {
-        log_deletion(parking.forget(&skipped_key(destination, effect)).await);
+        log_deletion(
+            parking
+                .forget(&ReservedKey::SkippedItems(destination, effect).encode())
+                .await,
+        );
         log_deletion(parking.forget(&key).await);
     }
 }

@@ -9,12 +9,10 @@ use async_trait::async_trait;
 
 use crate::clock::milliseconds;
 use crate::event::Event;
-use crate::parked_in_backlog;
 use crate::parking::backlog::record::{BacklogId, KeyRecord, PlacedEntry};
 use crate::parking::command::{Audit, Change};
-use crate::parking::{
-    FINISHED, Key, KeyState, NEXT_PLACE, ParkedEvent, Parking, ParkingError, TAKEN,
-};
+use crate::parking::store::ParkedStore;
+use crate::parking::{FINISHED, Key, KeyState, NEXT_PLACE, ParkedEvent, ParkingError, TAKEN};
 
 /// A key that is parked for all destinations.
 pub struct ParkedKey {
@@ -180,10 +178,9 @@ impl MemoryParking {
     }
 }
 
-impl Parking for MemoryParking {
-    parked_in_backlog!();
-
-    async fn park(&self, parked: &ParkedEvent, now: u64) -> Result<(), ParkingError> {
+#[async_trait]
+impl ParkedStore for MemoryParking {
+    async fn park_event(&self, parked: &ParkedEvent, now: u64) -> Result<(), ParkingError> {
         let new = ParkedKey {
             key: Key {
                 state: KeyState::Parked,
@@ -205,22 +202,17 @@ impl Parking for MemoryParking {
         .await
     }
 
-    async fn follow(&self, event: &Event, now: u64) -> Result<bool, ParkingError> {
+    async fn append_if_parked(&self, event: &Event, now: u64) -> Result<bool, ParkingError> {
         self.call(|contents| {
-            let parked = ParkedEvent {
-                event: event.clone(),
-                parked_at: now,
-                failed: None,
-                done: contents.done(&event.effect),
-                acknowledged: false,
-            };
+            let done = contents.done(&event.effect);
+            let parked = ParkedEvent::waiting(event.clone(), done, now);
             contents.add(parked, &*self.link);
             contents.parked.contains_key(event.group())
         })
         .await
     }
 
-    async fn take(&self, group: &str, now: u64) -> Result<Option<Key>, ParkingError> {
+    async fn lease_key(&self, group: &str, now: u64) -> Result<Option<Key>, ParkingError> {
         let length = milliseconds(TAKEN);
         self.call(|contents| {
             let stored = contents.parked.get_mut(group)?;
@@ -236,12 +228,12 @@ impl Parking for MemoryParking {
         .await
     }
 
-    async fn finish(&self, group: &str, sequence: &str) -> Result<bool, ParkingError> {
+    async fn remove_event(&self, group: &str, sequence: &str) -> Result<bool, ParkingError> {
         self.call(|contents| contents.finish(group, sequence, &*self.link))
             .await
     }
 
-    async fn acknowledged(&self, event: &Event) -> Result<(), ParkingError> {
+    async fn mark_acknowledged(&self, event: &Event) -> Result<(), ParkingError> {
         self.call(|contents| {
             let stored = contents.parked.get_mut(event.group());
             match stored.and_then(|stored| stored.events.get_mut(&stored.position(event))) {
@@ -252,7 +244,7 @@ impl Parking for MemoryParking {
         .await
     }
 
-    async fn fail_again(&self, parked: &ParkedEvent) -> Result<(), ParkingError> {
+    async fn record_failure(&self, parked: &ParkedEvent) -> Result<(), ParkingError> {
         let event = &parked.event;
         self.call(|contents| {
             if let Some(stored) = contents.parked.get_mut(event.group())
@@ -270,22 +262,79 @@ impl Parking for MemoryParking {
         .await
     }
 
-    async fn done(&self, known_by: &str) -> Result<Vec<String>, ParkingError> {
+    async fn read_progress(&self, known_by: &str) -> Result<Vec<String>, ParkingError> {
         self.call(|contents| contents.done(known_by)).await
     }
 
-    async fn progress(&self, known_by: &str, done: &[String]) -> Result<(), ParkingError> {
+    async fn write_progress(&self, known_by: &str, done: &[String]) -> Result<(), ParkingError> {
         self.call(|contents| _ = contents.progress.insert(known_by.into(), done.into()))
             .await
     }
 
-    async fn forget(&self, known_by: &str) -> Result<(), ParkingError> {
+    async fn delete_progress(&self, known_by: &str) -> Result<(), ParkingError> {
         self.call(|contents| _ = contents.progress.remove(known_by))
             .await
     }
 
-    async fn audit(&self, limit: usize) -> Result<Vec<Audit>, ParkingError> {
+    async fn audit_records(&self, limit: usize) -> Result<Vec<Audit>, ParkingError> {
         self.call(|contents| contents.audit.iter().rev().take(limit).cloned().collect())
             .await
+    }
+
+    async fn key_for_all(&self, group: &str) -> Result<Option<Key>, ParkingError> {
+        self.call(|contents| Some(contents.parked.get(group)?.key.clone()))
+            .await
+    }
+
+    async fn keys_for_all(
+        &self,
+        after: Option<&str>,
+        limit: usize,
+    ) -> Result<Vec<(String, Key)>, ParkingError> {
+        self.call(|contents| {
+            let keys = contents.parked.iter();
+            keys.filter(|(group, _)| Some(group.as_str()) > after)
+                .take(limit)
+                .map(|(group, stored)| (group.clone(), stored.key.clone()))
+                .collect()
+        })
+        .await
+    }
+
+    async fn events_for_all(
+        &self,
+        group: &str,
+        after: Option<&str>,
+        limit: usize,
+    ) -> Result<Vec<ParkedEvent>, ParkingError> {
+        self.call(|contents| {
+            let key = contents.parked.get(group).into_iter();
+            key.flat_map(|stored| stored.events.values())
+                .filter(|parked| Some(&*parked.event.sequence) > after)
+                .take(limit)
+                .cloned()
+                .collect()
+        })
+        .await
+    }
+
+    async fn change_for_all(&self, change: &Change) -> Result<(), ParkingError> {
+        self.call(|contents| {
+            contents.audit.push(change.audit.clone());
+            for id in &change.audit.removed {
+                self.link.changed(StoreChange::Audited(id));
+            }
+            for step in &change.steps {
+                for sequence in &step.remove {
+                    contents.finish(&step.group, sequence, &*self.link);
+                }
+                if let Some(stored) = contents.parked.get_mut(&step.group) {
+                    stored.key.state = step.state;
+                    stored.key.rate = change.audit.rate;
+                    stored.key.shares_rate = change.shares_rate();
+                }
+            }
+        })
+        .await
     }
 }

@@ -8,15 +8,11 @@ use hookgate_delivery::parking::ParkingError;
 use hookgate_delivery::parking::backlog::record::{BacklogId, KeyRecord};
 use hookgate_delivery::parking::backlog::settings::BacklogSettings;
 use hookgate_delivery::parking::backlog::store::{BacklogStore, BacklogWrite, KeyChange};
+use hookgate_interfaces::reserved::ReservedKey;
 use serde::{Deserialize, Serialize};
 
 use super::notification::{Notification, NotificationKind};
 use crate::routing::health::MAX_GAP;
-
-pub(super) const INCIDENTS: &str = "(incidents)";
-
-/// The prefix of the key of a destination's incident.
-pub(super) const OF_DESTINATION: &str = "(destination)";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -39,7 +35,7 @@ pub(super) struct Incident<'a> {
 
 impl<'a> Incident<'a> {
     pub async fn read(store: &'a dyn BacklogStore, key: &str) -> Result<Self, ParkingError> {
-        let id = BacklogId::new(key, INCIDENTS);
+        let id = BacklogId::new(key, &ReservedKey::Incidents.encode());
         let record = store.record(&id).await?;
         let state = record
             .as_ref()
@@ -104,7 +100,7 @@ pub async fn report_source(
     is_rejecting: bool,
 ) -> Result<bool, ParkingError> {
     let (mut incident, now) = (
-        Incident::read(store, &format!("(source){tenant}/{source}")).await?,
+        Incident::read(store, &ReservedKey::SourceIncident(tenant, source).encode()).await?,
         wall_ms(),
     );
     match (incident.state.take(), is_rejecting) {

@@ -17,7 +17,7 @@ async fn a_paused_destination_does_not_recover() {
     let (worker, routing) = (work.backlog_worker().unwrap(), work.routing.load_full());
     let (store, key) = (
         &*worker.runtime.backlog.store,
-        format!("{OF_DESTINATION}app"),
+        ReservedKey::DestinationIncident("app").encode(),
     );
     let failure = Notification {
         owner: SYSTEM.into(),
@@ -74,7 +74,7 @@ async fn incidents_continue_after_the_clock_was_set_back() {
         let worker = work.backlog_worker().unwrap();
         let routing = work.routing.load_full();
         let store = &*worker.runtime.backlog.store;
-        let key = format!("{OF_DESTINATION}app");
+        let key = ReservedKey::DestinationIncident("app").encode();
         let health = &routing.get("app").unwrap().health;
         let failure = Notification {
             owner: SYSTEM.into(),

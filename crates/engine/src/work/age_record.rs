@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use hookgate_delivery::clock::wall_ms;
 use hookgate_delivery::parking::{Parking, ParkingError};
+use hookgate_interfaces::reserved::ReservedKey;
 use hookgate_message::Received;
 use serde::{Deserialize, Serialize};
 
@@ -22,11 +23,6 @@ struct StoredAge {
     age_ms: u64,
     /// The time at which the event had that age. `None` if the destination was paused, so that the age stood still.
     at: Option<u64>,
-}
-
-/// Returns the key of an event's record. An event fails at one destination at a time.
-pub(super) fn key(effect: &str) -> String {
-    format!("failing:{effect}")
 }
 
 /// The stored age of one event at one destination.
@@ -61,7 +57,7 @@ impl<'a, P: Parking> AgeRecord<'a, P> {
 
     /// Returns the time of the event's first attempt and its current age.
     pub async fn load(&mut self) -> Option<(u64, Duration)> {
-        let stored = self.parking.done(&key(&self.event.effect())).await;
+        let stored = self.parking.done(&self.key()).await;
         let stored: StoredAge = serde_json::from_str(self.logged(stored)?.first()?).ok()?;
         self.exists = stored.destination == self.destination;
         let since = stored.at.map_or(0, |at| wall_ms().saturating_sub(at));
@@ -76,7 +72,7 @@ impl<'a, P: Parking> AgeRecord<'a, P> {
             age_ms: age.as_millis().try_into().unwrap_or(u64::MAX),
             at: (!is_paused).then(wall_ms),
         };
-        let key = key(&self.event.effect());
+        let key = self.key();
         let saved = async {
             self.parking
                 .progress(&key, &[serde_json::to_string(&stored)?])
@@ -87,7 +83,11 @@ impl<'a, P: Parking> AgeRecord<'a, P> {
     }
 
     pub async fn remove(&self) {
-        self.logged(self.parking.forget(&key(&self.event.effect())).await);
+        self.logged(self.parking.forget(&self.key()).await);
+    }
+
+    fn key(&self) -> String {
+        ReservedKey::FailureAge(&self.event.effect()).encode()
     }
 
     fn logged<T>(&self, result: Result<T, ParkingError>) -> Option<T> {

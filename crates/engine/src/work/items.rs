@@ -15,9 +15,10 @@ use hookgate_delivery::destination::Deliver;
 use hookgate_delivery::event::Event;
 use hookgate_delivery::item::ItemPosition;
 use hookgate_delivery::outcome::{Counting, FailedAttempt, ResponseCapture};
-use hookgate_delivery::parking::items::{finished_digest, log_deletion, progress_key, skipped_key};
+use hookgate_delivery::parking::items::{finished_digest, log_deletion};
 use hookgate_delivery::parking::{Parking, ParkingError};
 use hookgate_interfaces::history::{Step, StepKind};
+use hookgate_interfaces::reserved::ReservedKey;
 use hookgate_message::Received;
 use ring::digest::{Context, SHA256};
 
@@ -59,8 +60,8 @@ impl SentBatches {
         }
         let effect = event.known_by();
         let own = [
-            skipped_key(destination, effect),
-            progress_key(None, destination, effect),
+            ReservedKey::SkippedItems(destination, effect).encode(),
+            ReservedKey::SentItems(None, destination, effect).encode(),
         ];
         own.into_iter().filter(|key| keys.remove(key)).collect()
     }
@@ -153,12 +154,12 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         if state.digests.is_empty() {
             return Ok(state);
         }
-        let key = progress_key(batch.replay, batch.name, &event.effect());
+        let key = ReservedKey::SentItems(batch.replay, batch.name, &event.effect()).encode();
         state.progress =
             Box::pin(self.insist(event.group, hold, || self.parking.done(&key))).await?;
         state.key = Some(key);
         if batch.replay.is_none() {
-            let key = skipped_key(batch.name, &event.effect());
+            let key = ReservedKey::SkippedItems(batch.name, &event.effect()).encode();
             state.skipped =
                 Box::pin(self.insist(event.group, hold, || self.parking.done(&key))).await?;
         }
@@ -235,7 +236,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
             }
         }
         if !state.skipped.is_empty() {
-            let key = skipped_key(name, &event.effect());
+            let key = ReservedKey::SkippedItems(name, &event.effect()).encode();
             self.sent_batches.lock().insert(key);
             if !has_sent {
                 response.is_unsent = true;

@@ -11,14 +11,13 @@ use hookgate_delivery::parking::backlog::key::AddReason;
 use hookgate_delivery::parking::backlog::store::KeyLookup;
 use hookgate_delivery::parking::view::ParkedView;
 use hookgate_delivery::parking::{FailureRecord, Parking, ParkingError, is_finished};
+use hookgate_interfaces::reserved::ReservedKey;
 
 use super::attempts::Origin;
 use super::backlog::dispatch::{DispatchMode, DispatchProgress};
 use super::backlog::patience::PendingMessages;
 use super::delivery::{DeliveryResult, done_label};
-use super::{
-    LOG_TARGET, Processor, WorkError, WorkLease, WorkOutcome, age_record, owed_record, park,
-};
+use super::{LOG_TARGET, Processor, WorkError, WorkLease, WorkOutcome, owed_record, park};
 
 impl<D: Deliver, P: Parking> Processor<D, P> {
     /// Delivers or stores an event, after which its message may be acknowledged. `last_receive` is set if the queue will
@@ -265,7 +264,11 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
                 match event.receives {
                     // An event that is parked without an attempt may have records from an earlier receive.
                     2.. => acknowledged
-                        .and(parking.forget(&age_record::key(known_by)).await)
+                        .and(
+                            parking
+                                .forget(&ReservedKey::FailureAge(known_by).encode())
+                                .await,
+                        )
                         .and(parking.forget(&owed_record::key(event)).await),
                     _ => acknowledged,
                 }

@@ -9,6 +9,7 @@ use hookgate_delivery::destination::Deliver;
 use hookgate_delivery::event::Event;
 use hookgate_delivery::parking::unrouted::unrouted_error;
 use hookgate_delivery::parking::{FailureRecord, Parking, ParkingError, is_finished};
+use hookgate_interfaces::reserved::ReservedKey;
 use hookgate_message::{Received, tenant_version};
 use tokio::time::sleep;
 
@@ -24,7 +25,7 @@ use crate::routing::tenant::TenantMode;
 const RECORD_AFTER: Duration = Duration::from_secs(1);
 
 pub(super) fn key(event: &Event) -> String {
-    format!("owed:{}", event.known_by())
+    ReservedKey::OwedDestinations(event.known_by()).encode()
 }
 
 /// The difference between an event's recorded destinations and its routes.

@@ -14,15 +14,15 @@ use hookgate_delivery::parking::backlog::settings::BacklogSettings;
 use hookgate_delivery::parking::backlog::store::{
     BacklogStore, BacklogWrite, KeyLookup, StoreOverview, placed,
 };
-use hookgate_delivery::parking::command::Change;
-use hookgate_delivery::parking::{KEYS_PAGE, Key, ParkedEvent, Parking as _, ParkingError};
+use hookgate_delivery::parking::store::ParkedStore as _;
+use hookgate_delivery::parking::{KEYS_PAGE, Parking as _, ParkingError};
 
 use super::backlog_items::{
     SEPARATOR, SHARDS, WriteItems, entry_part_at, entry_prefix, key_partition, parked_sort_key,
     shard,
 };
 use super::record::{
-    Item, as_bytes, as_number, as_text, at, key_at, marker_at, number, parked_key, read, text,
+    Item, as_bytes, as_number, as_text, at, key_at, marker_at, number, read, text,
 };
 use super::{DynamoParking, ROUNDS};
 
@@ -211,10 +211,10 @@ impl DynamoParking {
     }
 
     /// Writes a progress record alone. A transaction would cost twice as much.
-    async fn write_progress(&self, write: &BacklogWrite) -> Result<bool, ParkingError> {
+    async fn write_progress_only(&self, write: &BacklogWrite) -> Result<bool, ParkingError> {
         match &write.progress {
-            Some((effect, done)) if done.is_empty() => self.forget(effect).await?,
-            Some((effect, done)) => self.progress(effect, done).await?,
+            Some((effect, done)) if done.is_empty() => self.delete_progress(effect).await?,
+            Some((effect, done)) => self.write_progress(effect, done).await?,
             None => {}
         }
         Ok(true)
@@ -256,7 +256,7 @@ impl BacklogStore for DynamoParking {
         Ok(KeyLookup {
             may_be_parked: has_marker || is_parked,
             records,
-            done: self.done(effect).await?,
+            done: self.read_progress(effect).await?,
         })
     }
 
@@ -296,7 +296,9 @@ impl BacklogStore for DynamoParking {
                     .entry(shard(&change.id.key))
                     .or_default()
                     .push((index, write)),
-                None => progress.push(async move { (index, self.write_progress(write).await) }),
+                None => {
+                    progress.push(async move { (index, self.write_progress_only(write).await) })
+                }
             }
         }
         let shards = shards
@@ -378,69 +380,5 @@ impl BacklogStore for DynamoParking {
 
     async fn remove_setting(&self, name: &str) -> Result<(), ParkingError> {
         self.delete(at("settings", name)).await
-    }
-
-    async fn key_for_all(&self, group: &str) -> Result<Option<Key>, ParkingError> {
-        let found = self.get(key_at(group)).await?;
-        found.as_ref().map(parked_key).transpose()
-    }
-
-    async fn keys_for_all(
-        &self,
-        after: Option<&str>,
-        limit: usize,
-    ) -> Result<Vec<(String, Key)>, ParkingError> {
-        let mut query = self.partition("keys");
-        if let Some(after) = after.filter(|after| !after.is_empty()) {
-            query = query
-                .key_condition_expression("pk = :pk AND sk > :after")
-                .expression_attribute_values(":after", text(after));
-        }
-        let items = self.items(query, limit).await?;
-        let page = items.iter().map(|item| {
-            let group = read(item, "sk", as_text)?;
-            Ok((group.to_owned(), parked_key(item)?))
-        });
-        page.collect()
-    }
-
-    async fn events_for_all(
-        &self,
-        group: &str,
-        after: Option<&str>,
-        limit: usize,
-    ) -> Result<Vec<ParkedEvent>, ParkingError> {
-        // `!` sorts before every character of a sequence number, and `$` sorts after `#`.
-        let query = self
-            .partition(&format!("key#{group}"))
-            .key_condition_expression("pk = :pk AND sk BETWEEN :first AND :last")
-            .expression_attribute_values(
-                ":first",
-                text(format!("e#{}!", after.unwrap_or_default())),
-            )
-            .expression_attribute_values(":last", text("e$"));
-        for _ in 0..ROUNDS {
-            let (heads, mut events) = (self.items(query.clone(), limit).await?, Vec::new());
-            for head in &heads {
-                events.extend(self.parked(group, head).await?);
-            }
-            if events.len() == heads.len() {
-                return Ok(events);
-            }
-        }
-        Err(self.broken("part of an event was missing on every attempt to read it"))
-    }
-
-    async fn change_for_all(&self, change: &Change) -> Result<(), ParkingError> {
-        let mut record = at(
-            "audit",
-            &format!("{:020}#{:016x}", change.audit.at, fastrand::u64(..)),
-        );
-        record.insert("record".into(), text(serde_json::to_string(&change.audit)?));
-        self.put(record).await?;
-        for step in &change.steps {
-            self.step(step, change).await?;
-        }
-        Ok(())
     }
 }

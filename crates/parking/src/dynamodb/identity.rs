@@ -8,6 +8,7 @@ use futures_util::future::try_join_all;
 use hookgate_delivery::parking::ParkingError;
 use hookgate_delivery::parking::backlog::record::BacklogId;
 use hookgate_delivery::parking::backlog::store::BacklogStore;
+use hookgate_delivery::parking::store::ParkedStore as _;
 
 use super::DynamoParking;
 use super::record::{as_text, at, read, text};

@@ -4,14 +4,12 @@ use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};
 
 use async_trait::async_trait;
+use hookgate_delivery::parking::ParkingError;
 use hookgate_delivery::parking::backlog::record::{BacklogId, KeyRecord, PlacedEntry};
 use hookgate_delivery::parking::backlog::settings::ENABLED_BY_DEFAULT;
 use hookgate_delivery::parking::backlog::store::{
     BacklogStore, BacklogWrite, KeyLookup, StoreOverview, placed, result_per_write,
 };
-use hookgate_delivery::parking::command::Change;
-use hookgate_delivery::parking::damaged::parked_or_placeholder;
-use hookgate_delivery::parking::{Key, ParkedEvent, ParkingError};
 use redb::{ReadOnlyTable, ReadTransaction, ReadableTable as _, TableDefinition, TableError};
 
 use super::FileParking;
@@ -19,7 +17,7 @@ use super::backlog_tables::{
     BACKLOG_DUE, BACKLOG_EVENTS, BACKLOG_KEYS, BACKLOG_OLDEST, BACKLOG_PARKED, BACKLOG_SETTINGS,
     BACKLOG_TOTALS, BacklogTables,
 };
-use super::tables::{EVENTS, KEYS, PROGRESS, json};
+use super::tables::{KEYS, PROGRESS, json};
 
 /// Opens a table. It is missing if a command reads a file that only an earlier release has written.
 pub(super) fn optional<K: redb::Key, V: redb::Value>(
@@ -239,55 +237,5 @@ impl BacklogStore for FileParking {
             })
         })
         .await
-    }
-
-    async fn key_for_all(&self, group: &str) -> Result<Option<Key>, ParkingError> {
-        self.get(KEYS, group).await
-    }
-
-    async fn keys_for_all(
-        &self,
-        after: Option<&str>,
-        limit: usize,
-    ) -> Result<Vec<(String, Key)>, ParkingError> {
-        let after = after.map(str::to_owned);
-        self.read(move |transaction| {
-            let keys = transaction.open_table(KEYS)?;
-            let from = after.as_deref().map_or(Unbounded, Excluded);
-            let page = keys
-                .range::<&str>((from, Unbounded))?
-                .take(limit)
-                .map(|entry| {
-                    let (group, key) = entry?;
-                    Ok((group.value().to_owned(), json(key.value())?))
-                });
-            page.collect()
-        })
-        .await
-    }
-
-    async fn events_for_all(
-        &self,
-        group: &str,
-        after: Option<&str>,
-        limit: usize,
-    ) -> Result<Vec<ParkedEvent>, ParkingError> {
-        let (group, after) = (group.to_owned(), after.unwrap_or_default().to_owned());
-        self.read(move |transaction| {
-            let (events, next_group) = (transaction.open_table(EVENTS)?, format!("{group}\0"));
-            let range = (Excluded((&*group, &*after)), Excluded((&*next_group, "")));
-            let page = events.range(range)?.take(limit);
-            page.map(|row| {
-                let (at, bytes) = row?;
-                Ok(parked_or_placeholder(&group, at.value().1, bytes.value()))
-            })
-            .collect()
-        })
-        .await
-    }
-
-    async fn change_for_all(&self, change: &Change) -> Result<(), ParkingError> {
-        let change = change.clone();
-        self.write(move |tables| tables.change(&change)).await
     }
 }

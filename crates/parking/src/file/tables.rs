@@ -9,7 +9,7 @@ use hookgate_delivery::parking::damaged::parked_or_placeholder;
 use hookgate_delivery::parking::{
     FINISHED, Key, KeyState, NEXT_PLACE, ParkedEvent, ParkingError, checksum,
 };
-use redb::{ReadableTable, Table, TableDefinition, WriteTransaction};
+use redb::{Table, TableDefinition, WriteTransaction};
 use serde::de::DeserializeOwned;
 
 /// Parked events as JSON, indexed by ordering key and sequence number.
@@ -115,13 +115,8 @@ impl<'a> Tables<'a> {
         let Some(key) = self.key(event.group())? else {
             return Ok(false);
         };
-        let parked = ParkedEvent {
-            done: self.done(event.known_by())?,
-            event,
-            parked_at: now,
-            failed: None,
-            acknowledged: false,
-        };
+        let done = self.done(event.known_by())?;
+        let parked = ParkedEvent::waiting(event, done, now);
         self.add(parked, key).map(|()| true)
     }
 

@@ -8,18 +8,16 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use async_trait::async_trait;
 use hookgate_delivery::outcome::Failure;
+use hookgate_delivery::parking::ParkingError;
 use hookgate_delivery::parking::backlog::record::{BacklogId, KeyRecord, PlacedEntry};
 use hookgate_delivery::parking::backlog::store::{
     BacklogStore, BacklogWrite, KeyChange, KeyLookup, StoreOverview, placed, result_per_write,
 };
-use hookgate_delivery::parking::command::Change;
-use hookgate_delivery::parking::damaged::parked_or_placeholder;
-use hookgate_delivery::parking::{Key, KeyState, ParkedEvent, ParkingError};
 use hookgate_delivery::program;
 use hookgate_postgres::session::{Parameter, Session};
 use tokio_postgres::Row;
 
-use super::{PostgresParking, finish, key, number};
+use super::{PostgresParking, key, number};
 
 pub(super) const TABLES: [&str; 4] = [
     "backlog_keys",
@@ -120,13 +118,15 @@ async fn replace_keys(session: &Session<'_>, changes: &[&KeyChange]) -> Result<(
         .collect();
     let records = after().map(|record| record.map(serde_json::to_string).transpose());
     let records = records.collect::<Result<Vec<_>, _>>()?;
-    rows_if(
-        session,
-        !keys.is_empty(),
-        REPLACE_KEYS,
-        &[&keys, &destinations, &versions, &due, &oldest, &records],
-    )
-    .await
+    if !keys.is_empty() {
+        session
+            .rows(
+                REPLACE_KEYS,
+                &[&keys, &destinations, &versions, &due, &oldest, &records],
+            )
+            .await?;
+    }
+    Ok(())
 }
 
 async fn add_entries(session: &Session<'_>, changes: &[&KeyChange]) -> Result<(), ParkingError> {
@@ -140,13 +140,12 @@ async fn add_entries(session: &Session<'_>, changes: &[&KeyChange]) -> Result<()
     let added = adding().flat_map(|change| &change.add);
     let (positions, entries): (Vec<&str>, Vec<&[u8]>) =
         added.map(|(at, bytes)| (&**at, &**bytes)).unzip();
-    rows_if(
-        session,
-        !keys.is_empty(),
-        ADD_ENTRIES,
-        &[&keys, &destinations, &positions, &entries],
-    )
-    .await
+    if !keys.is_empty() {
+        session
+            .rows(ADD_ENTRIES, &[&keys, &destinations, &positions, &entries])
+            .await?;
+    }
+    Ok(())
 }
 
 async fn remove_entries(session: &Session<'_>, changes: &[&KeyChange]) -> Result<(), ParkingError> {
@@ -157,13 +156,12 @@ async fn remove_entries(session: &Session<'_>, changes: &[&KeyChange]) -> Result
     };
     let (keys, destinations) = ids(removed().map(|(change, _)| change));
     let positions: Vec<&str> = removed().map(|(_, position)| position).collect();
-    rows_if(
-        session,
-        !keys.is_empty(),
-        REMOVE_ENTRIES,
-        &[&keys, &destinations, &positions],
-    )
-    .await
+    if !keys.is_empty() {
+        session
+            .rows(REMOVE_ENTRIES, &[&keys, &destinations, &positions])
+            .await?;
+    }
+    Ok(())
 }
 
 async fn update_totals(session: &Session<'_>, changes: &[&KeyChange]) -> Result<(), ParkingError> {
@@ -174,13 +172,12 @@ async fn update_totals(session: &Session<'_>, changes: &[&KeyChange]) -> Result<
     differences.retain(|_, difference| *difference != 0);
     let (destinations, tenants): (Vec<&str>, Vec<&str>) = differences.keys().copied().unzip();
     let differences: Vec<_> = differences.into_values().map(Some).collect();
-    rows_if(
-        session,
-        !tenants.is_empty(),
-        COUNT,
-        &[&destinations, &tenants, &differences],
-    )
-    .await
+    if !tenants.is_empty() {
+        session
+            .rows(COUNT, &[&destinations, &tenants, &differences])
+            .await?;
+    }
+    Ok(())
 }
 
 async fn replace_progress(
@@ -196,23 +193,8 @@ async fn replace_progress(
                 .transpose()?,
         );
     }
-    rows_if(
-        session,
-        !effects.is_empty(),
-        REPLACE_PROGRESS,
-        &[&effects, &lists],
-    )
-    .await
-}
-
-async fn rows_if(
-    session: &Session<'_>,
-    is_needed: bool,
-    sql: &str,
-    with: &[&dyn Parameter],
-) -> Result<(), ParkingError> {
-    if is_needed {
-        session.rows(sql, with).await?;
+    if !effects.is_empty() {
+        session.rows(REPLACE_PROGRESS, &[&effects, &lists]).await?;
     }
     Ok(())
 }
@@ -378,72 +360,6 @@ impl BacklogStore for PostgresParking {
             self.begin().await?,
         );
         session.rows(remove, &[&name]).await?;
-        Ok(session.commit(()).await?)
-    }
-
-    async fn key_for_all(&self, group: &str) -> Result<Option<Key>, ParkingError> {
-        let one = "SELECT * FROM {schema}.parked_keys WHERE key = $1";
-        self.read(one, &[&group])
-            .await?
-            .first()
-            .map(key)
-            .transpose()
-    }
-
-    async fn keys_for_all(
-        &self,
-        after: Option<&str>,
-        limit: usize,
-    ) -> Result<Vec<(String, Key)>, ParkingError> {
-        let page = "SELECT * FROM {schema}.parked_keys WHERE key > $1 ORDER BY key LIMIT $2";
-        let after = after.unwrap_or_default();
-        let page = self.read(page, &[&after, &number(limit)]).await?;
-        let page = page.iter().map(|row| Ok((row.try_get("key")?, key(row)?)));
-        page.collect()
-    }
-
-    async fn events_for_all(
-        &self,
-        group: &str,
-        after: Option<&str>,
-        limit: usize,
-    ) -> Result<Vec<ParkedEvent>, ParkingError> {
-        let page = "
-            SELECT record::text, acknowledged, sequence FROM {schema}.parked_events WHERE key = $1 AND sequence > $2
-            ORDER BY sequence LIMIT $3";
-        let after = after.unwrap_or_default();
-        let page = self.read(page, &[&group, &after, &number(limit)]).await?;
-        let page = page.into_iter().map(|row| {
-            Ok(ParkedEvent {
-                acknowledged: row.try_get(1)?,
-                ..parked_or_placeholder(
-                    group,
-                    row.try_get(2)?,
-                    row.try_get::<_, &str>(0)?.as_bytes(),
-                )
-            })
-        });
-        page.collect()
-    }
-
-    async fn change_for_all(&self, change: &Change) -> Result<(), ParkingError> {
-        let (session, rate) = (self.begin().await?, number(change.audit.rate));
-        let set = "UPDATE {schema}.parked_keys SET is_retried = $2, rate = $3, shares_rate = $4 WHERE key = $1";
-        for step in &change.steps {
-            for sequence in &step.remove {
-                finish(&session, &step.group, sequence).await?;
-            }
-            let is_retried = step.state == KeyState::Retry;
-            session
-                .rows(
-                    set,
-                    &[&step.group, &is_retried, &rate, &change.shares_rate()],
-                )
-                .await?;
-        }
-        let audit = "INSERT INTO {schema}.parking_audit (record) VALUES ($1::json)";
-        let record = serde_json::to_string(&change.audit)?;
-        session.rows(audit, &[&record]).await?;
         Ok(session.commit(()).await?)
     }
 }

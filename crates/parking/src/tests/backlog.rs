@@ -44,19 +44,7 @@ pub(super) fn entry(key: &str, n: u64, reason: AddReason) -> NewEntry {
         tenant: key[..1].to_owned(),
         ..EntryRoute::default()
     };
-    NewEntry {
-        position: event.sequence.clone(),
-        entry: BacklogEntry {
-            event,
-            added_at: NOON + n,
-            route,
-            moved_from: None,
-            failed: None,
-        },
-        is_guarded: false,
-        check: RouteCheck::default(),
-        reason,
-    }
+    NewEntry::sample(event, NOON + n, route, reason)
 }
 
 fn rejected(destination: &str) -> FailureRecord {

@@ -107,7 +107,7 @@ pub struct ParkedKeys<'a> {
 
 impl<'a> ParkedKeys<'a> {
     /// Selects all parked events of a store.
-    pub fn everything(store: &'a dyn BacklogStore) -> Self {
+    pub(crate) fn everything(store: &'a dyn BacklogStore) -> Self {
         Self {
             store,
             scope: ParkedScope::Everything,

@@ -7,8 +7,8 @@ use std::time::Duration;
 use async_trait::async_trait;
 
 use super::record::{BacklogEntry, BacklogId, KeyRecord, PlacedEntry};
-use crate::parking::change::Change;
-use crate::parking::{Key, ParkedEvent, ParkingError};
+use crate::parking::ParkingError;
+use crate::parking::store::ParkedStore;
 
 /// The backlog of a built-in parking store. It has no public methods.
 #[derive(Clone)]
@@ -85,7 +85,7 @@ pub struct BacklogWrite {
 ///
 /// The store does not interpret leases, states or entries. It only indexes and counts the records.
 #[async_trait]
-pub trait BacklogStore: Send + Sync + 'static {
+pub trait BacklogStore: ParkedStore {
     /// Returns whether several workers can use the store at the same time.
     fn is_shared(&self) -> bool;
 
@@ -143,27 +143,6 @@ pub trait BacklogStore: Send + Sync + 'static {
 
     /// Removes a setting that [`Self::overview`] has returned.
     async fn remove_setting(&self, name: &str) -> Result<(), ParkingError>;
-
-    /// Like `Parking::key`, for keys that are parked for all destinations.
-    async fn key_for_all(&self, group: &str) -> Result<Option<Key>, ParkingError>;
-
-    /// Like `Parking::keys`, for keys that are parked for all destinations.
-    async fn keys_for_all(
-        &self,
-        after: Option<&str>,
-        limit: usize,
-    ) -> Result<Vec<(String, Key)>, ParkingError>;
-
-    /// Like `Parking::events`, for keys that are parked for all destinations.
-    async fn events_for_all(
-        &self,
-        group: &str,
-        after: Option<&str>,
-        limit: usize,
-    ) -> Result<Vec<ParkedEvent>, ParkingError>;
-
-    /// Like `Parking::change`, for keys that are parked for all destinations.
-    async fn change_for_all(&self, change: &Change) -> Result<(), ParkingError>;
 }
 
 /// Returns the lowest string that sorts after `position`. Positions contain no character below `+`.

@@ -1,6 +1,7 @@
 //! Skips the failed item of an event that a transform has split. The event stays stored until its other items are delivered.
 
 use hookgate_interfaces::history::StepKind;
+use hookgate_interfaces::reserved::ReservedKey;
 use serde::{Deserialize, Serialize};
 
 use super::removals::{RelatedStores, Removals, removal_reason};
@@ -8,7 +9,7 @@ use super::{Change, Command, Report, Row, SkippedPart};
 use crate::event::Event;
 use crate::item::ItemPosition;
 use crate::parking::backlog::parked::ParkedScope;
-use crate::parking::items::{finished_digest, progress_key, skipped_key};
+use crate::parking::items::finished_digest;
 use crate::parking::view::ParkedView;
 use crate::parking::{KeyState, ParkedEvent, Parking, ParkingError};
 
@@ -40,9 +41,11 @@ impl FailedItem {
     ) -> Result<Self, ParkingError> {
         let effect = event.known_by();
         let progress = parking
-            .done(&progress_key(None, &destination, effect))
+            .done(&ReservedKey::SentItems(None, &destination, effect).encode())
             .await?;
-        let mut marks = parking.done(&skipped_key(&destination, effect)).await?;
+        let mut marks = parking
+            .done(&ReservedKey::SkippedItems(&destination, effect).encode())
+            .await?;
         let exact = position.mark_in(&progress);
         let is_already_skipped = match exact {
             Some(mark) => marks.contains(mark),
@@ -189,7 +192,7 @@ pub(super) async fn apply(
     let mut removals = Removals::new(command, related);
     for plan in plans {
         for item in &plan.items {
-            let key = skipped_key(&item.destination, item.event.known_by());
+            let key = ReservedKey::SkippedItems(&item.destination, item.event.known_by()).encode();
             view.parking.progress(&key, &item.marks).await?;
             let detail = format!("for a retry without {}, {reason}", item.position);
             related

@@ -5,13 +5,12 @@ use std::collections::BTreeMap;
 use async_trait::async_trait;
 
 use super::{Contents, MemoryParking, StoreChange, StoreLink};
+use crate::parking::ParkingError;
 use crate::parking::backlog::record::{BacklogId, KeyRecord, PlacedEntry};
 use crate::parking::backlog::settings::ENABLED_BY_DEFAULT;
 use crate::parking::backlog::store::{
     BacklogStore, BacklogWrite, KeyChange, KeyLookup, StoreOverview, placed, result_per_write,
 };
-use crate::parking::command::Change;
-use crate::parking::{Key, ParkedEvent, ParkingError};
 
 impl Contents {
     fn records_of(&self, key: &str) -> Vec<KeyRecord> {
@@ -190,62 +189,5 @@ impl BacklogStore for MemoryParking {
     async fn remove_setting(&self, name: &str) -> Result<(), ParkingError> {
         self.call(|contents| _ = contents.settings.remove(name))
             .await
-    }
-
-    async fn key_for_all(&self, group: &str) -> Result<Option<Key>, ParkingError> {
-        self.call(|contents| Some(contents.parked.get(group)?.key.clone()))
-            .await
-    }
-
-    async fn keys_for_all(
-        &self,
-        after: Option<&str>,
-        limit: usize,
-    ) -> Result<Vec<(String, Key)>, ParkingError> {
-        self.call(|contents| {
-            let keys = contents.parked.iter();
-            keys.filter(|(group, _)| Some(group.as_str()) > after)
-                .take(limit)
-                .map(|(group, stored)| (group.clone(), stored.key.clone()))
-                .collect()
-        })
-        .await
-    }
-
-    async fn events_for_all(
-        &self,
-        group: &str,
-        after: Option<&str>,
-        limit: usize,
-    ) -> Result<Vec<ParkedEvent>, ParkingError> {
-        self.call(|contents| {
-            let key = contents.parked.get(group).into_iter();
-            key.flat_map(|stored| stored.events.values())
-                .filter(|parked| Some(&*parked.event.sequence) > after)
-                .take(limit)
-                .cloned()
-                .collect()
-        })
-        .await
-    }
-
-    async fn change_for_all(&self, change: &Change) -> Result<(), ParkingError> {
-        self.call(|contents| {
-            contents.audit.push(change.audit.clone());
-            for id in &change.audit.removed {
-                self.link.changed(StoreChange::Audited(id));
-            }
-            for step in &change.steps {
-                for sequence in &step.remove {
-                    contents.finish(&step.group, sequence, &*self.link);
-                }
-                if let Some(stored) = contents.parked.get_mut(&step.group) {
-                    stored.key.state = step.state;
-                    stored.key.rate = change.audit.rate;
-                    stored.key.shares_rate = change.shares_rate();
-                }
-            }
-        })
-        .await
     }
 }

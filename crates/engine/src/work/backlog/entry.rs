@@ -32,11 +32,6 @@ pub(super) fn inherited_reason(record: &KeyRecord) -> AddReason {
     }
 }
 
-/// Returns the key of a held event's progress record. The record of its message is deleted when that is acknowledged.
-pub(super) fn held_progress_key(event: &Event) -> String {
-    format!("held:{}:{}", event.sequence, event.known_by())
-}
-
 impl<D: Deliver> RoutedEvent<'_, D> {
     /// Like [`Self::entry`], for an event that comes after those in the key's `records`.
     pub fn entry_after(

@@ -7,10 +7,11 @@ use hookgate_delivery::parking::backlog::key::{Release, RemovalReason};
 use hookgate_delivery::parking::backlog::record::{BacklogEntry, BacklogId, KeyRecord};
 use hookgate_delivery::parking::unrouted::NO_ROUTE;
 use hookgate_delivery::parking::{Parking, ParkingError};
+use hookgate_interfaces::reserved::ReservedKey;
 use hookgate_message::Received;
 
 use super::BacklogWorker;
-use super::entry::{RoutedEvent, held_progress_key, inherited_reason};
+use super::entry::{RoutedEvent, inherited_reason};
 use super::settle::EntryResult;
 use crate::reshape::input::InputCache;
 use crate::routing::changes::without;
@@ -27,7 +28,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         let routing = &*self.work.routing.load_full();
         let cache = InputCache::default();
         let routed = routing.filter(received, (!event.is_large()).then_some(&cache));
-        let progress = held_progress_key(event);
+        let progress = ReservedKey::HeldProgress(&event.sequence, event.known_by()).encode();
         let mut done = self.work.parking.done(&progress).await?;
         done.extend(
             without(&record.served(route), &done)

@@ -151,8 +151,7 @@ mod tests {
     use hookgate_delivery::parking::Parking as _;
     use hookgate_delivery::parking::backlog::Backlog;
     use hookgate_delivery::parking::backlog::key::{AddReason, NewEntry};
-    use hookgate_delivery::parking::backlog::record::{BacklogEntry, BacklogId, EntryRoute};
-    use hookgate_delivery::parking::backlog::route_check::RouteCheck;
+    use hookgate_delivery::parking::backlog::record::{BacklogId, EntryRoute};
     use hookgate_delivery::testing::sample;
     use hookgate_parking::file::FileParking;
 
@@ -172,19 +171,7 @@ mod tests {
             backlog.key(BacklogId::new("a", "app"), None),
             sample("a", "a0", 0),
         );
-        let mut new = NewEntry {
-            position: event.sequence.clone(),
-            entry: BacklogEntry {
-                event,
-                added_at: 0,
-                route: EntryRoute::default(),
-                moved_from: None,
-                failed: None,
-            },
-            is_guarded: false,
-            check: RouteCheck::default(),
-            reason: AddReason::InAttempt,
-        };
+        let mut new = NewEntry::sample(event, 0, EntryRoute::default(), AddReason::InAttempt);
         key.add(&mut new, None).await.unwrap();
         let entry = key.first().await.unwrap().unwrap();
         sleep(lease_duration() / 10 * 9).await;

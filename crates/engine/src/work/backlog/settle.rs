@@ -11,11 +11,11 @@ use hookgate_delivery::parking::backlog::record::{
 use hookgate_delivery::parking::items::{forget_items, log_deletion};
 use hookgate_delivery::parking::{Parking, ParkingError};
 use hookgate_interfaces::history::StepKind;
+use hookgate_interfaces::reserved::ReservedKey;
 use hookgate_message::Received;
 use tokio::time::sleep;
 
 use super::BacklogWorker;
-use super::entry::held_progress_key;
 use crate::work::attempts::{AttemptResult, Undelivered};
 use crate::work::{LOG_TARGET, report_failed_again, report_parked};
 
@@ -195,12 +195,8 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         work.delete_kept(event, Some((name, &entry.position))).await;
         work.finish_items(event, name).await;
         if may_be_partial && is_held {
-            log_deletion(
-                self.runtime
-                    .backlog
-                    .progress(&held_progress_key(event), &[])
-                    .await,
-            );
+            let progress = ReservedKey::HeldProgress(&event.sequence, event.known_by()).encode();
+            log_deletion(self.runtime.backlog.progress(&progress, &[]).await);
         } else if may_be_partial {
             Box::pin(forget_items(&*work.parking, name, event.known_by())).await;
         }

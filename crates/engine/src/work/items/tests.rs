@@ -109,7 +109,7 @@ async fn send(
 }
 
 async fn has_progress(work: &TestProcessor) -> bool {
-    let key = progress_key(None, "app", event().known_by());
+    let key = ReservedKey::SentItems(None, "app", event().known_by()).encode();
     !work.parking.done(&key).await.unwrap().is_empty()
 }
 

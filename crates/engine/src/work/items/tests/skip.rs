@@ -59,19 +59,7 @@ async fn park_for_all(work: &TestProcessor, error: &str) {
 }
 
 async fn park_at(work: &TestProcessor, destination: &str, failed: FailureRecord) {
-    let mut new = NewEntry {
-        position: event().sequence,
-        entry: BacklogEntry {
-            event: event(),
-            added_at: 1,
-            route: EntryRoute::default(),
-            moved_from: None,
-            failed: None,
-        },
-        is_guarded: false,
-        check: RouteCheck::default(),
-        reason: AddReason::Failed(failed),
-    };
+    let mut new = NewEntry::sample(event(), 1, EntryRoute::default(), AddReason::Failed(failed));
     let backlog = Backlog::new(work.parking.backlog().unwrap().0);
     let mut key = backlog.key(BacklogId::new("a", destination), None);
     key.add(&mut new, None).await.unwrap();
@@ -134,7 +122,7 @@ async fn only_the_rejected_items_are_left_out() {
         assert_eq!(audited(&work).await, removed);
 
         work.finish_items(&event(), "app").await;
-        let key = skipped_key("app", event().known_by());
+        let key = ReservedKey::SkippedItems("app", event().known_by()).encode();
         assert!(work.parking.done(&key).await.unwrap().is_empty());
         assert!(!has_progress(&work).await);
     }

@@ -19,19 +19,12 @@ async fn store(fleet: &Fleet, destination: &str, n: u64, has_passed: bool) {
     let route = serde_json::json!({
         "tenant": "acme", "source": "orders", "kind": "hmac.paid", "others": ["archive"], "has_passed": has_passed,
     });
-    let mut new = NewEntry {
-        position: event.sequence.clone(),
-        entry: BacklogEntry {
-            event,
-            added_at: wall_ms(),
-            route: serde_json::from_value(route).unwrap(),
-            moved_from: None,
-            failed: None,
-        },
-        is_guarded: false,
-        reason: AddReason::Waiting(Duration::ZERO, None),
-        check: RouteCheck::default(),
-    };
+    let mut new = NewEntry::sample(
+        event,
+        wall_ms(),
+        serde_json::from_value(route).unwrap(),
+        AddReason::Waiting(Duration::ZERO, None),
+    );
     let backlog = Backlog::new(fleet.rig.parking.backlog().unwrap().0);
     let mut key = backlog.key(BacklogId::new("e", destination), None);
     key.add(&mut new, None).await.unwrap();

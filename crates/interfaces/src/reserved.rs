@@ -1,0 +1,50 @@
+//! The keys under which the worker keeps its own state in the parking store.
+//!
+//! That state shares the tables of progress records and backlogs, so it needs no migration and earlier releases ignore it.
+
+const DESTINATION_INCIDENT: &str = "(destination)";
+
+/// A reserved key. Its encoding is part of the stored format.
+#[derive(Debug, Clone, Copy)]
+pub enum ReservedKey<'a> {
+    /// The record of how long an event has been failing, by idempotency key. An event fails at one destination at a time.
+    FailureAge(&'a str),
+    /// The record of the destinations of an event that waits without a backlog, by idempotency key.
+    OwedDestinations(&'a str),
+    /// The progress record of a held event, by position and idempotency key. It outlasts the record of the event's message.
+    HeldProgress(&'a str, &'a str),
+    /// The record of an event's sent items, by replay job (if any), destination and idempotency key.
+    SentItems(Option<u64>, &'a str, &'a str),
+    /// The record of an event's skipped items, by destination and idempotency key. A worker's progress cannot overwrite it.
+    SkippedItems(&'a str, &'a str),
+    /// The destination whose backlog holds the events of this tenant while it is paused or unknown.
+    HeldBacklog(&'a str),
+    /// The destination whose key records are incidents.
+    Incidents,
+    /// The ordering key of this destination's incident.
+    DestinationIncident(&'a str),
+    /// The ordering key of a source's incident, by tenant and source.
+    SourceIncident(&'a str, &'a str),
+}
+
+impl ReservedKey<'_> {
+    /// Returns the stored text.
+    pub fn encode(self) -> String {
+        match self {
+            Self::FailureAge(event) => format!("failing:{event}"),
+            Self::OwedDestinations(event) => format!("owed:{event}"),
+            Self::HeldProgress(position, event) => format!("held:{position}:{event}"),
+            Self::SentItems(job, to, event) => format!("items:{}:{to}:{event}", job.unwrap_or(0)),
+            Self::SkippedItems(to, event) => format!("items:skipped:{to}:{event}"),
+            Self::HeldBacklog(tenant) => format!("{tenant}/(held)"),
+            Self::Incidents => "(incidents)".to_owned(),
+            Self::DestinationIncident(name) => format!("{DESTINATION_INCIDENT}{name}"),
+            Self::SourceIncident(tenant, source) => format!("(source){tenant}/{source}"),
+        }
+    }
+
+    /// Returns the name in an encoded [`Self::DestinationIncident`].
+    pub fn incident_destination(key: &str) -> Option<&str> {
+        key.strip_prefix(DESTINATION_INCIDENT)
+    }
+}
