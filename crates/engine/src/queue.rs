@@ -32,6 +32,7 @@ use crate::notify::Notifier;
 use crate::prune::Pruner;
 use crate::work::backlog::AbortTasks;
 use crate::work::backlog::patience::PendingMessages;
+use crate::work::pipeline::{Delivery, record_acknowledgement};
 use crate::work::{Processor, Work, WorkLease as _};
 
 /// The released log target.
@@ -288,8 +289,8 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
             let (work, event, started) = (&self.work, &held.event, Instant::now());
             let effect = async move {
                 work.telemetry.history.event(event);
-                work.event(event, self.last_receive(event).await, pending, lease)
-                    .await
+                let delivery = Delivery { work, event, lease };
+                delivery.run(self.last_receive(event).await, pending).await
             };
             let ended = match lease.lasts().await {
                 true => self.cut.run_until_cancelled(effect).await,
@@ -305,7 +306,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
                 failpoint::here(failpoint::AFTER_ACKNOWLEDGE);
                 // Record progress even after the grace period has expired. Otherwise an event whose message was not
                 // deleted would be delivered again.
-                work.note(event, ended, is_deleted).await;
+                record_acknowledgement(work, event, ended, is_deleted).await;
                 if is_deleted {
                     continue;
                 }

@@ -5,58 +5,53 @@
 //! attempts. An event that fails permanently is parked durably, together with its key, before its message is
 //! acknowledged.
 //!
-//! While the parking store is failing, the worker keeps the message invisible. Releasing it would increase its receive
-//! count until it moved to the dead-letter queue, and the next event of its key would overtake it.
+//! | Module | Responsibility |
+//! |---|---|
+//! | `pipeline` | The steps of an event from the queue. Start here |
+//! | [`backlog`], `without_backlog` | The two modes of delivery |
+//! | `attempts`, [`items`] | The attempts at one destination, and the requests of one attempt |
+//! | `parked` | Keys that are parked for all destinations, and their retries |
+//! | [`live_routing`], `store`, [`large`] | Access to the routing, the parking store and the payload store |
 
-mod age_record;
 mod attempts;
 pub mod backlog;
-mod delivery;
 pub mod items;
 pub mod large;
-mod message;
-mod owed_record;
+pub mod live_routing;
+pub(crate) mod parked;
+pub(crate) mod pipeline;
 pub(crate) mod rate;
-mod reload;
-mod replay;
-mod sequence;
-pub mod tenants;
+pub(crate) mod report;
+mod store;
 #[cfg(test)]
 pub(crate) mod testing;
-mod unmatched;
-pub(crate) mod unrouted;
+pub(crate) mod without_backlog;
 
-use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
-use arc_swap::ArcSwap;
 use backlog::{BacklogRuntime, BacklogWorker};
 use hookgate_delivery::backoff::Backoff;
 use hookgate_delivery::breaker::Breaker;
-use hookgate_delivery::broker::REST;
 use hookgate_delivery::destination::{Deliver, Destinations};
 use hookgate_delivery::event::Event;
-use hookgate_delivery::parking::kept::KeepError;
-use hookgate_delivery::parking::{FailureRecord, ParkedEvent, Parking, ParkingError};
-use hookgate_delivery::{clock, failpoint, program};
-use tenants::TenantRefresh;
-use tokio::sync::Notify;
-use tokio::time::sleep;
+use hookgate_delivery::parking::kept::KeptBodies;
+use hookgate_delivery::parking::{FailureRecord, Parking, ParkingError};
+use items::ItemSender;
+use large::LargeBodies;
+use live_routing::LiveRouting;
+use store::StoreAccess;
 use tokio_util::sync::CancellationToken;
 
 use crate::limits::Limits;
-use crate::pending_reload::PendingReload;
 use crate::routing::Routing;
 use crate::routing::route::{Route, RouteIndex};
+use crate::routing::tenant::{TenantRouting, is_held};
 use crate::telemetry::Telemetry;
 
 /// The released log target of this module and its submodules.
 const LOG_TARGET: &str = "hookgate_consumer::work";
-
-/// The delay before retrying a failed call to the parking store.
-const PARKING_REST: Duration = Duration::from_secs(10);
 
 /// The exclusive right to process an event. Losing the lease interrupts waiting, but not an attempt in progress.
 pub trait WorkLease: Sync {
@@ -104,22 +99,16 @@ pub struct Work<D, P> {
     pub stop: CancellationToken,
 }
 
-/// Processes events with the current destinations and routes. This is [`Work`] in a form that can be reloaded.
+/// The state that all deliveries of a worker share. This is [`Work`] in a form that can be reloaded.
 pub struct Processor<D, P> {
     /// The current destinations and routes.
-    pub routing: ArcSwap<Routing<D>>,
-    /// Notified after `routing` has been replaced.
-    pub reloaded: Notify,
-    /// Set if the management API defines tenants.
-    pub refresh: OnceLock<TenantRefresh>,
-    /// Set if the configuration is reloaded.
-    pub pending_reload: OnceLock<Arc<PendingReload>>,
+    pub routing: LiveRouting<D>,
     /// The parking store.
     pub parking: Arc<P>,
     /// `None` if the parking store has no backlog.
     pub backlog: Option<Arc<BacklogRuntime>>,
-    /// `None` without a payload store.
-    pub large: Option<large::LargeBodies>,
+    /// The bodies of large events.
+    pub large: LargeBodies,
     /// The progress of events that a transform has split.
     pub sent_batches: items::SentBatches,
     /// The metrics and the history.
@@ -138,17 +127,100 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
             work.backoff,
         );
         Self {
-            routing: ArcSwap::from_pointee(routing),
-            reloaded: Notify::new(),
-            refresh: OnceLock::new(),
-            pending_reload: OnceLock::new(),
+            routing: LiveRouting::new(routing),
             backlog: BacklogRuntime::of(&*work.parking, limits),
             parking: work.parking,
-            large: None,
+            large: LargeBodies::default(),
             sent_batches: items::SentBatches::default(),
             telemetry: work.telemetry,
             stop: work.stop,
         }
+    }
+
+    fn store(&self) -> StoreAccess<'_, P> {
+        StoreAccess {
+            parking: &self.parking,
+            backlog: self.backlog.as_ref().map(|runtime| &runtime.backlog),
+            large: &self.large,
+            telemetry: &self.telemetry,
+        }
+    }
+
+    /// Returns the sender for events that a destination reshapes.
+    pub fn items(&self) -> ItemSender<'_, D, P> {
+        ItemSender {
+            routing: &self.routing,
+            store: self.store(),
+            sent_batches: &self.sent_batches,
+        }
+    }
+
+    /// Returns the worker's backlog, if its store has one.
+    pub(crate) fn backlog_worker(self: &Arc<Self>) -> Option<BacklogWorker<D, P>> {
+        let runtime = Arc::clone(self.backlog.as_ref()?);
+        Some(BacklogWorker {
+            work: Arc::clone(self),
+            runtime,
+        })
+    }
+
+    /// Returns whether events may be added to backlogs.
+    pub fn is_backlog_enabled(&self) -> bool {
+        self.backlog
+            .as_ref()
+            .is_some_and(|runtime| runtime.backlog.is_enabled())
+    }
+
+    /// Returns the copies of large bodies, if there is a payload store.
+    pub fn kept_bodies(&self) -> Option<Arc<KeptBodies>> {
+        self.large.kept.clone()
+    }
+
+    /// Applies `routing`. Calls must not overlap.
+    ///
+    /// Leases and the order of events do not depend on the routing, so a reload neither releases nor repeats an event. An
+    /// attempt in progress finishes at the destination at which it started. An event that waits for a replaced destination
+    /// continues with its successor, and one that waits for a removed destination is parked. `backlog::route_rules` decides
+    /// whether a waiting event moves or stays after a route change.
+    pub fn reload(&self, mut routing: Routing<D>) {
+        self.telemetry
+            .unavailable_destinations(routing.newly_unavailable(None).len());
+        routing.inherit(&self.routing.load());
+        let routing = Arc::new(routing);
+        let before = self.routing.current.swap(Arc::clone(&routing));
+        for (name, old) in before.iter() {
+            match routing.get(name) {
+                Some(new) if std::ptr::eq(old, &raw const **new) => {}
+                Some(_) => {
+                    tracing::info!(target: LOG_TARGET, destination = name, "a destination has new settings or secrets");
+                }
+                None => {
+                    tracing::warn!(
+                        target: LOG_TARGET, destination = name,
+                        "a destination was removed: events that are waiting for it will be parked"
+                    );
+                    self.telemetry.remove_destination(name);
+                }
+            }
+        }
+        self.routing.reloaded.notify_waiters();
+    }
+
+    /// Replaces or removes one tenant of the management API. Calls must overlap neither each other nor reloads.
+    pub fn replace_tenant(&self, name: &str, tenant: Option<TenantRouting<D>>) {
+        if let Some(backlog) = &self.backlog {
+            backlog.note_hold(name, is_held(tenant.as_ref()));
+        }
+        let routing = Arc::new(self.routing.load().with_tenant(name, tenant));
+        let before = self.routing.current.swap(Arc::clone(&routing));
+        let known = before
+            .tenant(name)
+            .into_iter()
+            .flat_map(|old| old.destinations.keys());
+        for removed in known.filter(|name| routing.get(name).is_none()) {
+            self.telemetry.remove_destination(removed);
+        }
+        self.routing.reloaded.notify_waiters();
     }
 }
 
@@ -186,168 +258,6 @@ impl<D: Deliver, P: Parking> Work<D, P> {
         failed: FailureRecord,
         done: Vec<String>,
     ) -> Result<(), ParkingError> {
-        park(&*self.parking, &self.telemetry, event, failed, done).await
-    }
-}
-
-/// Implements [`Work::park`].
-pub(crate) async fn park(
-    parking: &impl Parking,
-    telemetry: &Telemetry,
-    event: &Event,
-    failed: FailureRecord,
-    done: Vec<String>,
-) -> Result<(), ParkingError> {
-    let now = clock::wall_ms();
-    let parked = ParkedEvent {
-        event: event.clone(),
-        parked_at: now,
-        failed: Some(failed.clone()),
-        done,
-        acknowledged: false,
-    };
-    parking.park(&parked, now).await?;
-    report_parked(telemetry, event, &failed);
-    failpoint::here(failpoint::AFTER_PARK);
-    telemetry.event("parked");
-    Ok(())
-}
-
-/// Records and logs that an event's key has been parked. Alarms match the log message.
-pub(crate) fn report_parked(telemetry: &Telemetry, event: &Event, failed: &FailureRecord) {
-    telemetry.notifications.key_parked(event, failed);
-    telemetry
-        .history
-        .parked(event, &failed.destination, &failed.error);
-    tracing::error!(
-        target: LOG_TARGET,
-        id = event.id(),
-        key = event.group(),
-        source = event.source(),
-        kind = event.kind(),
-        destination = failed.destination,
-        attempts = failed.attempts,
-        error = failed.error,
-        "an event failed for good: its key is parked (`{} parked show`)",
-        program::name()
-    );
-}
-
-fn report_failed_again(telemetry: &Telemetry, event: &Event, failed: &FailureRecord) {
-    telemetry
-        .history
-        .parked(event, &failed.destination, &failed.error);
-    tracing::error!(
-        target: LOG_TARGET,
-        id = event.id(),
-        key = event.group(),
-        error = failed.error,
-        "a parked event failed again"
-    );
-}
-
-impl<D: Deliver, P: Parking> Processor<D, P> {
-    /// Returns the worker's backlog, if its store has one.
-    pub(crate) fn backlog_worker(self: &Arc<Self>) -> Option<BacklogWorker<D, P>> {
-        let runtime = Arc::clone(self.backlog.as_ref()?);
-        Some(BacklogWorker {
-            work: Arc::clone(self),
-            runtime,
-        })
-    }
-
-    /// Returns whether events may be added to backlogs.
-    pub fn is_backlog_enabled(&self) -> bool {
-        self.backlog
-            .as_ref()
-            .is_some_and(|runtime| runtime.backlog.is_enabled())
-    }
-
-    /// Returns the total time for which a destination or a tenant has been paused, in milliseconds, as the parking store has
-    /// it.
-    fn time_paused(&self, destination: &str, tenant: &str) -> u64 {
-        let snapshot = self
-            .backlog
-            .as_ref()
-            .map(|runtime| runtime.backlog.snapshot.load());
-        snapshot.map_or(0, |snapshot| {
-            let total = |name: &str| snapshot.settings.pause(name).total(clock::wall_ms());
-            total(destination) + total(&crate::routing::tenant::held_backlog(tenant))
-        })
-    }
-
-    /// Has new pauses written to the parking store.
-    fn store_pauses(&self) {
-        if let Some(runtime) = &self.backlog {
-            runtime.refresh.notify_one();
-        }
-    }
-
-    /// Retries a call to the parking store until it succeeds, the worker stops or the lease is lost.
-    async fn insist<T, F>(
-        &self,
-        key: &str,
-        hold: &impl WorkLease,
-        call: impl Fn() -> F,
-    ) -> Result<T, ParkingError>
-    where
-        F: Future<Output = Result<T, ParkingError>>,
-    {
-        loop {
-            match call().await {
-                Ok(answer) => {
-                    self.parking_succeeded();
-                    return Ok(answer);
-                }
-                Err(error) => self.parking_failed(key, hold, error).await?,
-            }
-        }
-    }
-
-    /// Like [`Self::keep`], with the retries of [`Self::insist`].
-    async fn keep_held<'a>(
-        &self,
-        event: &'a Event,
-        hold: &impl WorkLease,
-    ) -> Result<Cow<'a, Event>, WorkError> {
-        loop {
-            match self.keep(event).await {
-                Ok(kept) => return Ok(kept),
-                Err(KeepError::Parking(error)) => {
-                    self.parking_failed(event.group(), hold, error).await?;
-                }
-                Err(KeepError::Payloads(_)) => hold
-                    .over()
-                    .run_until_cancelled(sleep(REST))
-                    .await
-                    .ok_or(WorkError::Stopping)?,
-            }
-        }
-    }
-
-    fn parking_succeeded(&self) {
-        if let Some(failures) = self.telemetry.parking_succeeded() {
-            tracing::info!(target: LOG_TARGET, failures, "the parking store works again");
-        }
-    }
-
-    /// Logs a failed call and waits before the next one. Returns the error if the worker stops or the lease is lost.
-    async fn parking_failed(
-        &self,
-        key: &str,
-        hold: &impl WorkLease,
-        error: ParkingError,
-    ) -> Result<(), ParkingError> {
-        if let Some(line) = self.telemetry.parking_line("event") {
-            tracing::error!(
-                target: LOG_TARGET,
-                %error, key, left_out = line.left_out,
-                "the parking store failed: this key's events are not acknowledged until it recovers"
-            );
-        }
-        hold.over()
-            .run_until_cancelled(sleep(PARKING_REST))
-            .await
-            .ok_or(error)
+        parked::park(&*self.parking, &self.telemetry, event, failed, done).await
     }
 }

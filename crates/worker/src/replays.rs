@@ -183,7 +183,7 @@ impl<D: Deliver, P: Parking> Scheduler<D, P> {
                 waiting += 1;
                 continue;
             }
-            if !self.work.has_current_tenants().await {
+            if !self.work.routing.has_current_tenants().await {
                 continue;
             }
             let began = Instant::now();

@@ -24,10 +24,14 @@ use super::Engine;
 use crate::reshape::input::InputCache;
 use crate::routing::changes::without;
 use crate::routing::tenant::TenantMode;
+use crate::work::WorkOutcome;
 use crate::work::backlog::BacklogWorker;
 use crate::work::backlog::entry::RoutedEvent;
-use crate::work::tenants::has_been_held;
-use crate::work::{self, WorkOutcome};
+use crate::work::live_routing::has_been_held;
+use crate::work::parked::park;
+use crate::work::pipeline::record_acknowledgement;
+use crate::work::report::{report_parked, skip_unmatched};
+use crate::work::without_backlog::owed_record::lost_routes;
 
 /// The released log target, which filters and queries depend on. It differs from the module path.
 const LOG_TARGET: &str = "hookgate_consumer::engine::dead";
@@ -108,7 +112,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
                         );
                     }
                 } else {
-                    self.work.note(&event, outcome, true).await;
+                    record_acknowledgement(&self.work, &event, outcome, true).await;
                     places.insert(event.message.group_id, event.sequence);
                 }
             }
@@ -127,16 +131,16 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         );
         let done = parking.done(event.known_by()).await?;
         let is_parked = for_all.key(event.group()).await?.is_some();
-        let mode = self.work.tenant_mode(event, None).await;
+        let mode = self.work.routing.tenant_mode(event, None).await;
         if mode == Some(TenantMode::Discard) || has_been_held(event, &done) {
             return Ok(WorkOutcome::Done {
                 is_noted: !done.is_empty(),
                 at: done,
             });
         }
-        let lost_routes = self.work.lost_routes(event, &done).await?;
-        if lost_routes.is_none() && mode.is_some() && self.work.skips(event, &done) {
-            return Ok(self.work.skip(event));
+        let lost_routes = lost_routes(&self.work, event, &done).await?;
+        if lost_routes.is_none() && mode.is_some() && self.work.routing.skips(event, &done) {
+            return Ok(skip_unmatched(&self.work.telemetry, event));
         }
         let failed = lost_routes
             .unwrap_or_else(|| never_acknowledged(event, "it came by the dead-letter queue"));
@@ -151,13 +155,13 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         {
             return Ok(WorkOutcome::Done { at, is_noted: true });
         }
-        event.sequence = match self.work.guarded_place(event) {
+        event.sequence = match self.work.routing.guarded_position(event) {
             Some(place) => place,
             None => place(&for_all, event, after).await?,
         };
         if !is_finished(&done) {
-            let kept = self.work.keep(event).await?;
-            work::park(parking, &self.work.telemetry, &kept, failed, done).await?;
+            let kept = self.work.large.keep(event).await?;
+            park(parking, &self.work.telemetry, &kept, failed, done).await?;
         }
         Ok(WorkOutcome::Parked)
     }
@@ -203,7 +207,7 @@ async fn park_at_destinations<D: Deliver, P: Parking>(
             ..failed.clone()
         };
         let mut new = letter.entry(
-            &*backlog.work.keep(event).await?,
+            &*backlog.work.large.keep(event).await?,
             name,
             AddReason::Failed(failed.clone()),
         );
@@ -219,7 +223,7 @@ async fn park_at_destinations<D: Deliver, P: Parking>(
         done.push(name.to_owned());
         key.refresh().await?;
         key.add(&mut new, Some(&done)).await?;
-        work::report_parked(&backlog.work.telemetry, event, &failed);
+        report_parked(&backlog.work.telemetry, event, &failed);
         backlog.notify_of(&key);
         positions.push(new.position);
     }

@@ -24,8 +24,9 @@ use tokio_util::sync::CancellationToken;
 use super::Engine;
 use crate::telemetry::Telemetry;
 use crate::work::backlog::scheduler::DrainReason;
+use crate::work::parked::retry::ParkedRetry;
 use crate::work::rate::RateSchedule;
-use crate::work::unrouted::ParkingCauses;
+use crate::work::without_backlog::unrouted::{ParkingCauses, resume_unrouted};
 use crate::work::{WorkError, WorkLease};
 
 /// The released log target.
@@ -149,7 +150,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         });
         self.work.telemetry.parked(totals.await?, wall_ms());
         let stopped = std::mem::take(&mut *stopped.lock().await);
-        Box::pin(self.work.resume_unrouted(stopped, causes)).await
+        Box::pin(resume_unrouted(&self.work, stopped, causes)).await
     }
 
     /// Retries a key's events in order, for as long as this worker holds the lease on the key.
@@ -211,7 +212,11 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
                 .run_until_cancelled(line.turn(paced))
                 .await
                 .ok_or(WorkError::Stopping)?;
-            self.work.again(first, rate, &taken).await
+            let retry = ParkedRetry {
+                work: &self.work,
+                lease: &taken,
+            };
+            retry.run(first, rate).await
         };
         tokio::select! {
             biased;

@@ -118,11 +118,13 @@ impl Worker {
         };
         let mut work = Processor::new(work, &limits);
         let payloads = payload_store(&environment.bucket, &link);
-        work.large = Some(LargeBodies::new(payloads, store, limits.max_bytes));
+        work.large = LargeBodies::new(payloads, store, limits.max_bytes);
         work.routing
+            .current
             .store(Arc::new(file(environment, &link, &table)));
         if setup.has_api {
-            work.refresh
+            work.routing
+                .refresh
                 .get_or_init(|| Box::new(|_| Box::pin(async { true })));
         }
         let work = Arc::new(work);

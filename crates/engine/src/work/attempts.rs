@@ -15,13 +15,13 @@ use hookgate_delivery::{clock, program};
 use hookgate_message::{Message, Received, tenant_version};
 use tokio::time::{Instant, sleep};
 
-use super::age_record::AgeRecord;
+use super::without_backlog::age_record::AgeRecord;
 use super::{LOG_TARGET, Processor, Waiting, WorkLease};
 use crate::reshape::input::InputCache;
 use crate::reshape::script::{Script, digest_of};
 use crate::routing::ActiveDestination;
 use crate::routing::filter::decide;
-use crate::routing::tenant::TenantMode;
+use crate::routing::tenant::{TenantMode, held_backlog};
 
 /// The maximum length of a stored error message in bytes. A handler's error could otherwise exceed DynamoDB's item size
 /// limit.
@@ -112,18 +112,18 @@ struct AttemptSeries<'a, D, P> {
     record: Option<AgeRecord<'a, P>>,
 }
 
-impl<D: Deliver, P: Parking> Processor<D, P> {
-    /// Attempts delivery to one destination until it succeeds, fails permanently or is cancelled.
-    pub(super) async fn attempts(
-        &self,
-        selection: Selection<'_>,
+impl Selection<'_> {
+    /// Attempts delivery to the destination until it succeeds, fails permanently or is cancelled.
+    pub(super) async fn deliver<D: Deliver, P: Parking>(
+        self,
+        work: &Processor<D, P>,
         event: &Received<'_>,
         mut origin: Origin,
         hold: &impl WorkLease,
     ) -> AttemptResult {
-        let name = selection.name;
+        let name = self.name;
         loop {
-            let Some(active) = self.routing.load().get(name).cloned() else {
+            let Some(active) = work.routing.load().get(name).cloned() else {
                 let now = clock::wall_ms();
                 return Err(Undelivered::Failed(FailureRecord {
                     error: removal_message(name, ""),
@@ -133,7 +133,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
                     last_at: now,
                 }));
             };
-            match self.series((selection, &active), event, origin, hold).await {
+            match self.series(work, &active, event, origin, hold).await {
                 Ok(()) => return Ok(()),
                 Err(SeriesEnd::Undelivered(reason)) => return Err(reason),
                 // As after a restart, the count of attempts starts again and the stored age continues.
@@ -143,26 +143,25 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         }
     }
 
-    async fn series(
-        &self,
-        (
-            Selection {
-                name,
-                message,
-                version,
-                history,
-                cache,
-                has_passed,
-            },
-            active,
-        ): (Selection<'_>, &ActiveDestination<D>),
+    async fn series<D: Deliver, P: Parking>(
+        self,
+        work: &Processor<D, P>,
+        active: &ActiveDestination<D>,
         event: &Received<'_>,
         origin: Origin,
         hold: &impl WorkLease,
     ) -> Result<(), SeriesEnd> {
+        let Self {
+            name,
+            message,
+            version,
+            history,
+            cache,
+            has_passed,
+        } = self;
         let mut filters = match has_passed {
             true => Vec::new(),
-            false => self.routing.load().filters(event, name),
+            false => work.routing.load().filters(event, name),
         };
         let filters_digest = (!has_passed).then(|| digest_of(&filters));
         let small = message.object().is_none().then_some(cache);
@@ -175,7 +174,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         let is_from_queue = matches!(origin, Origin::Queue | Origin::Redelivery);
         let has_record = is_from_queue && destination.call.max_age().is_some();
         let mut series = AttemptSeries {
-            work: self,
+            work,
             name,
             version,
             active,
@@ -186,11 +185,11 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
             filters,
             filters_digest,
             retries: Retries::new(&destination.breaker, origin == Origin::Replay),
-            is_from_queue: is_from_queue && self.is_backlog_enabled(),
+            is_from_queue: is_from_queue && work.is_backlog_enabled(),
             first_at: clock::wall_ms(),
             error: String::new(),
             record: has_record
-                .then(|| AgeRecord::new(&*self.parking, &self.telemetry, event, name)),
+                .then(|| AgeRecord::new(&*work.parking, &work.telemetry, event, name)),
         };
         if origin == Origin::Redelivery
             && let Some(record) = &mut series.record
@@ -206,11 +205,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
             }) = history
         {
             (series.first_at, series.error) = (latest.first_at, latest.error.clone());
-            series.retries = Retries::restore(
-                saved,
-                &destination.breaker,
-                self.time_paused(name, event.tenant),
-            );
+            series.retries = Retries::restore(saved, &destination.breaker, series.time_paused());
         }
         let ended = series.run(hold).await;
         match (&ended, &series.record) {
@@ -321,7 +316,9 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
 
     /// Stores and logs the pause that a response has caused.
     fn report_pause(&self, error: &str) {
-        self.work.store_pauses();
+        if let Some(runtime) = &self.work.backlog {
+            runtime.refresh.notify_one();
+        }
         tracing::error!(
             target: LOG_TARGET, destination = self.name, error,
             "a destination is paused: its events wait for `{} destinations resume`", program::name()
@@ -359,7 +356,10 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
         }
         let tenant = self.event.tenant;
         if self.work.is_backlog_enabled()
-            && self.work.known_mode(tenant, tenant_version(self.message))
+            && self
+                .work
+                .routing
+                .known_mode(tenant, tenant_version(self.message))
                 != Some(TenantMode::Deliver)
         {
             return Some(SeriesEnd::Undelivered(Undelivered::RoutesChanged));
@@ -380,7 +380,7 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
     /// Completes when a reload ends the series.
     async fn reloaded(&self, error: &str) -> SeriesEnd {
         loop {
-            let reloaded = self.work.reloaded.notified();
+            let reloaded = self.work.routing.reloaded.notified();
             if let Some(end) = self.effect_of_reloads(error) {
                 return end;
             }
@@ -424,10 +424,9 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
     }
 
     fn defer(&self, delay: Duration, error: String) -> SeriesEnd {
-        let saved = self.retries.save(
-            &self.destination.breaker,
-            self.work.time_paused(self.name, self.event.tenant),
-        );
+        let saved = self
+            .retries
+            .save(&self.destination.breaker, self.time_paused());
         let history = saved.map(|saved| FailureHistory {
             latest: self.record_of(error),
             retries: Some(saved),
@@ -448,5 +447,19 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
             first_at: self.first_at,
             last_at: clock::wall_ms(),
         }
+    }
+
+    /// Returns the total time for which the destination or the tenant has been paused, in milliseconds, as the parking store has
+    /// it.
+    fn time_paused(&self) -> u64 {
+        let snapshot = self
+            .work
+            .backlog
+            .as_ref()
+            .map(|runtime| runtime.backlog.snapshot.load());
+        snapshot.map_or(0, |snapshot| {
+            let total = |name: &str| snapshot.settings.pause(name).total(clock::wall_ms());
+            total(self.name) + total(&held_backlog(self.event.tenant))
+        })
     }
 }

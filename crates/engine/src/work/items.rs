@@ -22,11 +22,12 @@ use hookgate_interfaces::reserved::ReservedKey;
 use hookgate_message::Received;
 use ring::digest::{Context, SHA256};
 
-use super::{Processor, WorkLease};
+use super::WorkLease;
+use super::live_routing::LiveRouting;
+use super::store::StoreAccess;
 use crate::reshape::Items;
 use crate::reshape::input::InputCache;
 use crate::routing::ActiveDestination;
-use crate::routing::tenant::TenantMode;
 
 /// The items of one event for one destination.
 pub struct ItemBatch<'a, D> {
@@ -140,7 +141,14 @@ impl BatchState {
     }
 }
 
-impl<D: Deliver, P: Parking> Processor<D, P> {
+/// Sends batches, and keeps their progress records.
+pub struct ItemSender<'a, D, P> {
+    pub(super) routing: &'a LiveRouting<D>,
+    pub(super) store: StoreAccess<'a, P>,
+    pub(super) sent_batches: &'a SentBatches,
+}
+
+impl<D: Deliver, P: Parking> ItemSender<'_, D, P> {
     async fn batch_state(
         &self,
         batch: &ItemBatch<'_, D>,
@@ -155,19 +163,19 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
             return Ok(state);
         }
         let key = ReservedKey::SentItems(batch.replay, batch.name, &event.effect()).encode();
-        state.progress =
-            Box::pin(self.insist(event.group, hold, || self.parking.done(&key))).await?;
+        let read = || self.store.parking.done(&key);
+        state.progress = Box::pin(self.store.retry(event.group, hold, read)).await?;
         state.key = Some(key);
         if batch.replay.is_none() {
             let key = ReservedKey::SkippedItems(batch.name, &event.effect()).encode();
-            state.skipped =
-                Box::pin(self.insist(event.group, hold, || self.parking.done(&key))).await?;
+            let read = || self.store.parking.done(&key);
+            state.skipped = Box::pin(self.store.retry(event.group, hold, read)).await?;
         }
         Ok(state)
     }
 
     /// Returns `None` if a shutdown, a pause, a hold, a reload or a lost lease has interrupted the attempt.
-    pub async fn send_items(
+    pub async fn send(
         &self,
         batch: ItemBatch<'_, D>,
         event: &Received<'_>,
@@ -206,7 +214,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
             });
             let sent = match rendered.await? {
                 Ok(_) if destination.breaker.is_paused() || !hold.lasts().await => return None,
-                Ok(_) if has_sent && !self.is_current(name, active) => return None,
+                Ok(_) if has_sent && !self.routing.is_current(name, active) => return None,
                 Ok(_) if !permit.is_valid() => return None,
                 Ok(rendered) => {
                     destination
@@ -224,15 +232,14 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
                     && let Some(progress) = state.after_failure(position, &item)
                     && hold.lasts().await
                 {
-                    let store = || self.store_items(key, &progress);
-                    Box::pin(self.insist(event.group, hold, store)).await.ok()?;
+                    self.save(key, &progress, event, hold).await?;
                 }
                 return Some(Err(items.locate(failed, index)));
             }
             has_sent = true;
             if let Some(key) = state.key.as_ref().filter(|_| index + 1 < items.len()) {
-                let store = || self.store_items(key, &state.digests[index..=index]);
-                Box::pin(self.insist(event.group, hold, store)).await.ok()?;
+                self.save(key, &state.digests[index..=index], event, hold)
+                    .await?;
             }
         }
         if !state.skipped.is_empty() {
@@ -252,9 +259,23 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         Some(Ok(()))
     }
 
+    /// Writes a batch's progress record. Returns `None` if the lease ends while the store is failing.
+    async fn save(
+        &self,
+        key: &str,
+        progress: &[String],
+        event: &Received<'_>,
+        lease: &impl WorkLease,
+    ) -> Option<()> {
+        let write = || self.store.write_progress(key, progress);
+        Box::pin(self.store.retry(event.group, lease, write))
+            .await
+            .ok()
+    }
+
     /// Records the end of a batch that needed no further request, because all of its remaining items were skipped.
     fn record_unsent(&self, batch: &ItemBatch<'_, D>, state: &BatchState, event: &Received<'_>) {
-        let history = &self.telemetry.history.0;
+        let history = &self.store.telemetry.history.0;
         if !history.is_enabled() {
             return;
         }
@@ -272,34 +293,14 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
     }
 
     /// Deletes the records of a batch that has been sent to a destination. The event's delivery there must have been recorded.
-    pub(super) async fn finish_items(&self, event: &Event, destination: &str) {
+    pub(super) async fn finish(&self, event: &Event, destination: &str) {
         for key in self.sent_batches.take(destination, event) {
             self.delete_items(&key).await;
         }
     }
 
     async fn delete_items(&self, key: &str) {
-        log_deletion(Box::pin(self.store_items(key, &[])).await);
-    }
-
-    /// Returns whether a destination is unchanged, and its tenant is neither paused nor deleted.
-    fn is_current(&self, name: &str, active: &ActiveDestination<D>) -> bool {
-        let routing = self.routing.load();
-        routing
-            .get(name)
-            .is_some_and(|current| std::ptr::eq(active, &raw const **current))
-            && routing
-                .owner(name)
-                .is_none_or(|tenant| tenant.mode == TenantMode::Deliver)
-    }
-
-    /// An empty list deletes the record.
-    async fn store_items(&self, key: &str, progress: &[String]) -> Result<(), ParkingError> {
-        match self.backlog.as_ref().filter(|_| self.is_backlog_enabled()) {
-            Some(runtime) => runtime.backlog.progress(key, progress).await,
-            None if progress.is_empty() => self.parking.forget(key).await,
-            None => self.parking.progress(key, progress).await,
-        }
+        log_deletion(Box::pin(self.store.write_progress(key, &[])).await);
     }
 }
 

@@ -10,15 +10,14 @@ use hookgate_interfaces::payloads::{BodyStore, KEPT_ATTRIBUTE, PayloadError};
 use hookgate_message::Message;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
-use super::Processor;
 use crate::routing::ActiveDestination;
 use crate::telemetry::Telemetry;
 
-/// A worker's access to the payload store.
+/// A worker's access to the payload store. The default is for a worker that has none.
 pub struct LargeBodies {
-    pub(crate) store: Arc<dyn BodyStore>,
+    store: Option<Arc<dyn BodyStore>>,
     /// The copies that belong to stored events.
-    pub kept: Arc<KeptBodies>,
+    pub(super) kept: Option<Arc<KeptBodies>>,
     /// One permit for each byte. It is separate from the limit on received messages, so that small events do not wait.
     memory: Semaphore,
     max_bytes: u32,
@@ -37,6 +36,17 @@ impl Drop for FetchedMessage<'_> {
     }
 }
 
+impl Default for LargeBodies {
+    fn default() -> Self {
+        Self {
+            store: None,
+            kept: None,
+            memory: Semaphore::new(0),
+            max_bytes: 0,
+        }
+    }
+}
+
 impl LargeBodies {
     /// Limits the fetched bodies in memory to `max_bytes` in total.
     pub fn new(
@@ -46,23 +56,21 @@ impl LargeBodies {
     ) -> Self {
         let max_bytes = u32::try_from(max_bytes).unwrap_or(u32::MAX);
         Self {
-            kept: KeptBodies::new(Arc::clone(&store), parking),
-            store,
+            kept: Some(KeptBodies::new(Arc::clone(&store), parking)),
+            store: Some(store),
             memory: Semaphore::new(max_bytes as usize),
             max_bytes,
         }
     }
-}
 
-impl<D, P> Processor<D, P> {
     /// Waits until a large body fits into half of the memory beside the destination's others, so that one slow destination
     /// cannot take all of it.
-    pub(super) async fn memory_share<'a>(
+    pub(super) async fn memory_share<'a, D>(
         &self,
         active: &'a ActiveDestination<D>,
         message: &Message,
     ) -> Option<SemaphorePermit<'a>> {
-        let half = self.large.as_ref()?.max_bytes / 2;
+        let half = self.store.is_some().then_some(self.max_bytes / 2)?;
         let bytes = u32::try_from(message.object()?.size)
             .unwrap_or(half)
             .min(half);
@@ -77,40 +85,36 @@ impl<D, P> Processor<D, P> {
         &'a self,
         message: &Message,
         share: Option<SemaphorePermit<'a>>,
+        telemetry: &'a Telemetry,
     ) -> Result<Option<FetchedMessage<'a>>, PayloadError> {
         let Some(object) = message.object() else {
             return Ok(None);
         };
-        let large = self.large.as_ref().ok_or(PayloadError::NotConfigured)?;
+        let store = self.store.as_ref().ok_or(PayloadError::NotConfigured)?;
         let bytes = u32::try_from(object.size)
             .unwrap_or(u32::MAX)
-            .min(large.max_bytes);
-        let memory = large.memory.acquire_many(bytes).await.ok();
-        let resolved = large.store.resolve(message).await?;
-        large.store.mark_fetched(message).await;
-        self.telemetry.add_bytes(1, resolved.body.len());
+            .min(self.max_bytes);
+        let memory = self.memory.acquire_many(bytes).await.ok();
+        let resolved = store.resolve(message).await?;
+        store.mark_fetched(message).await;
+        telemetry.add_bytes(1, resolved.body.len());
         Ok(Some(FetchedMessage {
             message: resolved,
-            telemetry: &self.telemetry,
+            telemetry,
             _memory: [memory, share],
         }))
-    }
-
-    /// Returns the copies of large bodies, if there is a payload store.
-    pub fn kept_bodies(&self) -> Option<Arc<KeptBodies>> {
-        self.large.as_ref().map(|large| Arc::clone(&large.kept))
     }
 
     /// Returns whether an event has a kept body that this worker cannot copy. Records must not share one, because the first
     /// delivery deletes it.
     pub(super) fn cannot_copy(&self, event: &Event) -> bool {
-        self.large.is_none() && event.attribute(KEPT_ATTRIBUTE).is_some()
+        self.kept.is_none() && event.attribute(KEPT_ATTRIBUTE).is_some()
     }
 
     /// Returns an event as a new backlog entry or parked event must hold it.
     pub async fn keep<'a>(&self, event: &'a Event) -> Result<Cow<'a, Event>, KeepError> {
-        match self.large.as_ref().filter(|_| event.is_large()) {
-            Some(large) => Box::pin(large.kept.keep(event)).await.map(Cow::Owned),
+        match self.kept.as_ref().filter(|_| event.is_large()) {
+            Some(kept) => Box::pin(kept.keep(event)).await.map(Cow::Owned),
             None if self.cannot_copy(event) => Err(PayloadError::NotConfigured.into()),
             None => Ok(Cow::Borrowed(event)),
         }
@@ -118,8 +122,8 @@ impl<D, P> Processor<D, P> {
 
     /// See [`KeptBodies::delete`].
     pub(super) async fn delete_kept(&self, event: &Event, place: Option<(&str, &str)>) {
-        if let Some(large) = &self.large {
-            large.kept.delete(event, place).await;
+        if let Some(kept) = &self.kept {
+            kept.delete(event, place).await;
         }
     }
 }

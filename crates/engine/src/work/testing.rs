@@ -69,6 +69,6 @@ pub(crate) fn processor(declaration: Declaration) -> (Arc<TestProcessor>, TempDi
         stop: CancellationToken::new(),
     };
     let work = Processor::new(work, &Limits::default());
-    work.routing.store(routing(declaration));
+    work.routing.current.store(routing(declaration));
     (Arc::new(work), directory)
 }

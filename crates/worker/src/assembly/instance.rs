@@ -2,9 +2,8 @@
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use arc_swap::ArcSwap;
 use hookgate_delivery::broker::Broker;
 use hookgate_delivery::destination::Deliver;
 use hookgate_delivery::parking::ParkingError;
@@ -16,13 +15,13 @@ use hookgate_engine::telemetry::Telemetry;
 use hookgate_engine::work::Processor;
 use hookgate_engine::work::backlog::BacklogRuntime;
 use hookgate_engine::work::large::LargeBodies;
+use hookgate_engine::work::live_routing::LiveRouting;
 use hookgate_history::{Recorder, RecorderMetrics};
 use hookgate_parking::any::{AnyParking, ParkingSettings};
 use hookgate_parking::file::layout::ADMIN_FILE;
 use hookgate_payloads::PayloadStore;
 use hookgate_process::clock::SystemClock;
 use hookgate_worker_aws::queue_limits;
-use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
@@ -67,16 +66,13 @@ impl<D: Deliver> WorkerInstance<D> {
             .payloads
             .map(|location| PayloadStore::new(location, telemetry.payload_errors.clone()));
         let work = Processor {
-            large: payloads.clone().map(|store| {
+            large: payloads.clone().map_or_else(LargeBodies::default, |store| {
                 LargeBodies::new(store, parking.backlog_store(), plan.limits.max_bytes)
             }),
             backlog: BacklogRuntime::of(&parking, &plan.limits),
             sent_batches: hookgate_engine::work::items::SentBatches::default(),
             parking: Arc::new(parking),
-            routing: ArcSwap::from_pointee(plan.routing),
-            reloaded: Notify::new(),
-            refresh: OnceLock::new(),
-            pending_reload: OnceLock::new(),
+            routing: LiveRouting::new(plan.routing),
             telemetry: Arc::new(telemetry),
             stop,
         };
@@ -92,7 +88,10 @@ impl<D: Deliver> WorkerInstance<D> {
 
     /// Makes events without a route wait for a pending reload.
     pub fn follow_file(&self, pending: &Arc<PendingReload>) {
-        self.work.pending_reload.get_or_init(|| Arc::clone(pending));
+        self.work
+            .routing
+            .pending_reload
+            .get_or_init(|| Arc::clone(pending));
     }
 
     /// Returns the limits on in-flight messages.
@@ -141,8 +140,8 @@ impl<D: Deliver> WorkerInstance<D> {
         background.spawn(Arc::clone(&engine).prune(others.clone()));
         let store = self.work.parking.backlog_store();
         background.spawn(async move { store.reclaim_space().await });
-        if let Some(large) = &self.work.large {
-            background.spawn(Arc::clone(&large.kept).clean_up());
+        if let Some(kept) = self.work.kept_bodies() {
+            background.spawn(kept.clean_up());
         }
         if let Some(store) = &self.payloads {
             background.spawn(self.history().clone().copy_large_bodies(Arc::clone(store)));

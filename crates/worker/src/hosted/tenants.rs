@@ -5,7 +5,7 @@ use hookgate_delivery::parking::ParkingError;
 use hookgate_delivery::parking::backlog::settings::BacklogSettings;
 use hookgate_delivery::parking::command::{Command, CommandKind, KeyFilter, RelatedStores};
 use hookgate_engine::routing::tenant::{TenantMode, TenantRouting};
-use hookgate_engine::work::tenants::TenantRefresh;
+use hookgate_engine::work::live_routing::TenantRefresh;
 
 use crate::assembly::instance::WorkerInstance;
 use crate::config::tenant::TenantPlan;
@@ -27,7 +27,7 @@ impl WorkerInstance {
 
     /// Sets the function with which the worker asks for a tenant's current settings. Call this before the worker runs.
     pub fn follow_tenants(&self, refresh: TenantRefresh) {
-        self.work.refresh.get_or_init(|| refresh);
+        self.work.routing.refresh.get_or_init(|| refresh);
     }
 
     /// Replaces a tenant. `version` is the version of the control store in which it last changed.

@@ -190,7 +190,7 @@ impl<D: Deliver, P: Parking> Attempt<D, P> {
                     permit,
                     replay: Some(self.replay.id),
                 };
-                Box::pin(self.work.send_items(batch, event, self, response))
+                Box::pin(self.work.items().send(batch, event, self, response))
                     .await
                     .ok_or(AttemptEnd::Deferred)
             }

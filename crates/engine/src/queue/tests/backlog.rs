@@ -71,7 +71,7 @@ impl Fleet {
         let tenants = self.destinations.keys().map(String::as_str).chain(["a+b"]);
         let routes = self.first_routes.clone();
         let routing = self.routing(routes.unwrap_or_else(|| tenants.map(route).collect()));
-        engine.work.routing.store(Arc::new(routing));
+        engine.work.routing.current.store(Arc::new(routing));
         tokio::join!(engine.run(), async {
             story(&engine.work).await;
             self.rig.stop.cancel();

@@ -198,7 +198,7 @@ async fn a_limit_counts_for_a_retried_key_so_that_the_retry_ends() {
         let store = &*worker.rig.parking;
         let event = sample("a", "a0", 0);
         let failed = parking::FailureRecord::default();
-        crate::work::park(store, &worker.work.telemetry, &event, failed, Vec::new())
+        crate::work::parked::park(store, &worker.work.telemetry, &event, failed, Vec::new())
             .await
             .unwrap();
         worker.limit("");

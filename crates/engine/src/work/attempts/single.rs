@@ -22,7 +22,7 @@ use crate::routing::route::SYSTEM;
 use crate::telemetry::notifications::quotable;
 use crate::work::items::ItemBatch;
 use crate::work::large::FetchedMessage;
-use crate::work::{Waiting, WorkLease};
+use crate::work::{Processor, Waiting, WorkLease};
 
 pub(super) enum TurnResult {
     Done,
@@ -73,9 +73,16 @@ impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
                     sleep(delay).await;
                 }
                 self.wait_for_refetch().await;
-                let share = self.work.memory_share(self.active, self.message).await;
+                let share = self
+                    .work
+                    .large
+                    .memory_share(self.active, self.message)
+                    .await;
                 let turn = destination.turn(self.probe_order()).await;
-                Ok((turn, self.work.fetch(self.message, share).await?))
+                let Processor {
+                    large, telemetry, ..
+                } = self.work;
+                Ok((turn, large.fetch(self.message, share, telemetry).await?))
             });
             match self
                 .wait_for(turn, waiting, has_failed, error, hold)
@@ -169,7 +176,7 @@ impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
                     permit: &permit.throttle,
                     replay: None,
                 };
-                match Box::pin(self.work.send_items(batch, event, hold, &mut response)).await {
+                match Box::pin(self.work.items().send(batch, event, hold, &mut response)).await {
                     Some(outcome) => outcome,
                     None if breaker.is_paused() || !permit.throttle.is_valid() => {
                         return Ok(TurnResult::Interrupted);

@@ -17,7 +17,7 @@ use tokio::time::sleep;
 use super::BacklogWorker;
 use super::route_rules::RouteRules;
 use crate::routing::tenant::TenantMode;
-use crate::work::delivery::unattempted_at;
+use crate::work::report::unattempted_at;
 
 /// The longest delay before a handover is tried again. The delay is random, because two handovers can block each other.
 const MAX_DELAY: Duration = Duration::from_secs(1);
@@ -83,7 +83,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             return Ok(Way::Free(None));
         };
         let name = &*own.id.destination;
-        if self.work.tenant_mode(event, Some(name)).await != Some(TenantMode::Deliver) {
+        if self.work.routing.tenant_mode(event, Some(name)).await != Some(TenantMode::Deliver) {
             return Ok(Way::Free(None));
         }
         let routing = self.work.routing.load_full();
@@ -167,7 +167,11 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             return Ok(());
         };
         let name = &*record.id.destination;
-        let mode = self.work.tenant_mode(&first.entry.event, Some(name)).await;
+        let mode = self
+            .work
+            .routing
+            .tenant_mode(&first.entry.event, Some(name))
+            .await;
         let routing = self.work.routing.load_full();
         let rules = RouteRules::new(&routing, &record);
         if mode != Some(TenantMode::Deliver)

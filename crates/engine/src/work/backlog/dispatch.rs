@@ -33,8 +33,8 @@ use crate::routing::changes::without;
 use crate::routing::filter::FilterResult;
 use crate::routing::{ActiveDestination, Routing};
 use crate::work::attempts::{AttemptResult, Origin, Selection, Undelivered};
-use crate::work::delivery::{done_label, unattempted};
-use crate::work::{WorkError, WorkLease, report_parked};
+use crate::work::report::{done_label, report_parked, unattempted};
+use crate::work::{WorkError, WorkLease};
 
 /// What happens at the destinations at which an event's key has no backlog yet.
 #[derive(Debug, Clone)]
@@ -330,7 +330,7 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
                 version,
                 history: None,
             };
-            work.attempts(selection, &received, origin, &*lease).await
+            selection.deliver(&work, &received, origin, &*lease).await
         })
     }
 
@@ -378,10 +378,10 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
         if progress.remaining > 0 {
             let (work, backlog) = (&self.worker.work, &self.worker.runtime.backlog);
             let write = || backlog.progress(self.event.known_by(), &progress.done);
-            Box::pin(work.insist(self.event.group(), &**self.hold, write)).await?;
+            Box::pin(work.store().retry(self.event.group(), &**self.hold, write)).await?;
             progress.is_noted = true;
             failpoint::here(failpoint::AFTER_PROGRESS);
-            work.finish_items(self.event, name).await;
+            work.items().finish(self.event, name).await;
         }
         Ok(())
     }
@@ -393,7 +393,7 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
         reason: AddReason,
     ) -> Result<(KeyBacklog, NewEntry), WorkError> {
         let BacklogWorker { work, runtime } = self.worker;
-        let event = work.keep_held(self.event, &**self.hold).await?;
+        let event = work.store().keep_body(self.event, &**self.hold).await?;
         let routed = RoutedEvent {
             routing: self.routing,
             received: self.received,
@@ -422,12 +422,13 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
         done.push(target.destination.to_owned());
         let mut result = key.add(&mut new, Some(&done)).await;
         while let Err(error) = result {
-            work.parking_failed(self.event.group(), &**self.hold, error)
+            work.store()
+                .back_off(self.event.group(), &**self.hold, error)
                 .await?;
             self.check_enabled(target)?;
             result = self.add_again(&mut key, &mut new, &done).await;
         }
-        work.parking_succeeded();
+        work.store().record_success();
         let outcome = match (&new.reason, key.state()) {
             (AddReason::Failed(failed), _) => {
                 report_parked(&work.telemetry, self.event, failed);
@@ -491,7 +492,8 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
         let write = || self.worker.runtime.backlog.store.change_for_all(&change);
         self.worker
             .work
-            .insist(self.event.group(), &**self.hold, write)
+            .store()
+            .retry(self.event.group(), &**self.hold, write)
             .await
     }
 }

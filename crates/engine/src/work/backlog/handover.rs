@@ -213,7 +213,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         let reached = [record.served(&stored.route), successors.clone()].concat();
         telemetry.history.event(&stored.event);
         for name in without(successors, &routed.excluded) {
-            let Ok(kept) = self.work.keep(&stored.event).await else {
+            let Ok(kept) = self.work.large.keep(&stored.event).await else {
                 return Ok(false);
             };
             let mut new = event.entry(&kept, name, inherited_reason(record));

@@ -15,7 +15,7 @@ use super::entry::{RoutedEvent, inherited_reason};
 use super::settle::EntryResult;
 use crate::reshape::input::InputCache;
 use crate::routing::changes::without;
-use crate::work::delivery::unattempted_at;
+use crate::work::report::unattempted_at;
 
 impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
     /// Adds a held event to the backlogs of its destinations. The caller has the lease on `record`.
@@ -36,14 +36,14 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                 .map(str::to_owned),
         );
         let Some(routed) = &routed else {
-            if self.work.skips(event, &done) {
+            if self.work.routing.skips(event, &done) {
                 return Ok(EntryResult::Removed(RemovalReason::Unmatched));
             }
             let failed = unattempted_at(&record.id.destination, NO_ROUTE.into());
             return Ok(EntryResult::Kept(Release::Parked(failed)));
         };
         for name in without(&routed.selected, &done) {
-            let Ok(kept) = self.work.keep(event).await else {
+            let Ok(kept) = self.work.large.keep(event).await else {
                 return Ok(EntryResult::Kept(Release::Later(REST, None)));
             };
             let mut key = self

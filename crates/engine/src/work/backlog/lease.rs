@@ -13,7 +13,8 @@ use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use crate::telemetry::Telemetry;
-use crate::work::{LOG_TARGET, Waiting, WorkLease, report_parked};
+use crate::work::report::report_parked;
+use crate::work::{LOG_TARGET, Waiting, WorkLease};
 
 /// How long after a write an operator's retry may continue without checking that it has not been stopped.
 const FRESH_RETRY: Duration = Duration::from_millis(100);

@@ -59,7 +59,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
     /// Removes some of the pauses of deleted destinations. Every worker reads all pauses, and tenants can create any number.
     pub(super) async fn remove_deleted_pauses(&self) -> Result<(), ParkingError> {
         const AT_ONCE: usize = 100;
-        let Some(refresh) = self.work.refresh.get() else {
+        let Some(refresh) = self.work.routing.refresh.get() else {
             return Ok(());
         };
         let mut settings = self.runtime.backlog.snapshot.load().settings.clone();

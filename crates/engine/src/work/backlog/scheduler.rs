@@ -233,7 +233,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             at: started,
         };
         loop {
-            while self.work.is_owner_held(name) {
+            while self.work.routing.is_owner_held(name) {
                 sleep(REST).await;
             }
             let max_keys = self.max_keys(name);

@@ -16,8 +16,9 @@ use hookgate_message::Received;
 use tokio::time::sleep;
 
 use super::BacklogWorker;
+use crate::work::LOG_TARGET;
 use crate::work::attempts::{AttemptResult, Undelivered};
-use crate::work::{LOG_TARGET, report_failed_again, report_parked};
+use crate::work::report::{report_failed_again, report_parked};
 
 /// The result of an entry's turn.
 pub(super) enum EntryResult {
@@ -108,7 +109,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         while let Err(error) = key.release(&entry.position, &release).await {
             self.back_off(key.id(), error).await?;
         }
-        self.work.parking_succeeded();
+        self.work.store().record_success();
         let event = &entry.entry.event;
         let telemetry = &self.work.telemetry;
         let is_parked = key.state() == Some(BacklogState::Parked);
@@ -189,11 +190,13 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                 Err(error) => self.back_off(key.id(), error).await?,
             }
         };
-        work.parking_succeeded();
+        work.store().record_success();
 
         let name = &*key.id().destination;
-        work.delete_kept(event, Some((name, &entry.position))).await;
-        work.finish_items(event, name).await;
+        work.large
+            .delete_kept(event, Some((name, &entry.position)))
+            .await;
+        work.items().finish(event, name).await;
         if may_be_partial && is_held {
             let progress = ReservedKey::HeldProgress(&event.sequence, event.known_by()).encode();
             log_deletion(self.runtime.backlog.progress(&progress, &[]).await);

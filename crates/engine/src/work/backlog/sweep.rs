@@ -144,7 +144,12 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         let Some(first) = key.first().await? else {
             return Ok(true);
         };
-        if self.work.tenant_mode(&first.entry.event, Some(name)).await != Some(TenantMode::Deliver)
+        if self
+            .work
+            .routing
+            .tenant_mode(&first.entry.event, Some(name))
+            .await
+            != Some(TenantMode::Deliver)
         {
             return Ok(true);
         }

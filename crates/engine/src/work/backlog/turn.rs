@@ -22,8 +22,8 @@ use crate::routing::changes::without;
 use crate::routing::tenant::TenantMode;
 use crate::work::WorkLease as _;
 use crate::work::attempts::{Origin, Selection, Undelivered, removal_message};
-use crate::work::delivery::{unattempted, unattempted_at};
 use crate::work::rate::RateSchedule;
+use crate::work::report::{unattempted, unattempted_at};
 
 /// How long an entry waits before its tenant is checked again.
 const TENANT_DELAY: Duration = Duration::from_secs(10);
@@ -58,7 +58,7 @@ impl<D: Deliver, P: Parking> EntryTurn<'_, D, P> {
         let name = &*record.id.destination;
         let event = &entry.entry.event;
         if event.is_damaged() {
-            let result = if work.discards_damaged(&record.route.tenant) {
+            let result = if work.routing.discards_damaged(&record.route.tenant) {
                 EntryResult::Removed(RemovalReason::TenantDeleted)
             } else {
                 self.parked(unattempted(DAMAGED.into()))
@@ -84,7 +84,7 @@ impl<D: Deliver, P: Parking> EntryTurn<'_, D, P> {
         if record.is_held() && !lease.lasts().await {
             return Ok(UNCHANGED);
         }
-        match work.tenant_mode(event, Some(name)).await {
+        match work.routing.tenant_mode(event, Some(name)).await {
             Some(TenantMode::Deliver) => {}
             Some(TenantMode::Discard) => {
                 return self
@@ -154,7 +154,7 @@ impl<D: Deliver, P: Parking> EntryTurn<'_, D, P> {
                 Origin::Replay
             }
         };
-        match Box::pin(work.attempts(selection, received, origin, lease)).await {
+        match Box::pin(selection.deliver(work, received, origin, lease)).await {
             // The event may have expired while it was waiting without the lease.
             Err(Undelivered::Failed(failed)) => self.leased(self.parked(failed)).await,
             Err(Undelivered::Filtered) => Box::pin(self.exclude(received, filters)).await,

@@ -18,9 +18,11 @@ use super::*;
 use crate::reshape::Reshaper;
 use crate::reshape::script::Script;
 use crate::routing::Declaration;
+use crate::work::WorkOutcome;
 use crate::work::attempts::{Origin, Selection};
+use crate::work::parked::park;
+use crate::work::pipeline::record_acknowledgement;
 use crate::work::testing::{TestProcessor, paced_routing, processor, routing};
-use crate::work::{WorkOutcome, park};
 
 struct ThreeItems;
 
@@ -103,7 +105,7 @@ async fn send(
     let lease = CheckedLease(CancellationToken::new(), || {
         lasts(seen.lock().unwrap().len())
     });
-    let result = Box::pin(work.send_items(batch, &received, &lease, &mut response)).await;
+    let result = Box::pin(work.items().send(batch, &received, &lease, &mut response)).await;
     let sent = std::mem::take(&mut *seen.lock().unwrap());
     (sent, result)
 }
@@ -122,7 +124,7 @@ async fn a_pause_a_reload_or_a_lost_lease_interrupts_a_batch_after_the_current_i
         let interrupt = |sent: usize| {
             match cause {
                 "pause" => breaker.pause(),
-                "reload" => work.routing.store(routing(splitting())),
+                "reload" => work.routing.current.store(routing(splitting())),
                 _ => return sent == 0,
             }
             true
@@ -142,7 +144,7 @@ async fn the_progress_of_a_batch_lasts_until_its_message_is_deleted() {
         at: vec!["app".into()],
         is_noted: false,
     };
-    work.note(&event(), outcome, true).await;
+    record_acknowledgement(&work, &event(), outcome, true).await;
     assert!(!has_progress(&work).await);
 }
 
@@ -215,7 +217,7 @@ fn one_per_second(items: usize) -> Arc<crate::routing::Routing<crate::work::test
 #[tokio::test(start_paused = true)]
 async fn events_that_become_ready_together_after_their_turns_keep_to_the_rate() {
     let (work, _directory) = processor(Declaration::default());
-    work.routing.store(one_per_second(1));
+    work.routing.current.store(one_per_second(1));
     let began = Instant::now();
     for second in 0..3 {
         assert_eq!(send(&work, |_| true).await.0, ["e"]);
@@ -227,7 +229,7 @@ async fn events_that_become_ready_together_after_their_turns_keep_to_the_rate() 
 async fn only_events_with_items_use_up_the_rate() {
     for (items, seconds) in [(0, 0), (1, 4)] {
         let (work, _directory) = processor(Declaration::default());
-        work.routing.store(one_per_second(items));
+        work.routing.current.store(one_per_second(items));
         let message = event().whole();
         let received = Received::read(&message).unwrap();
         let lease = CheckedLease(CancellationToken::new(), || true);
@@ -241,7 +243,7 @@ async fn only_events_with_items_use_up_the_rate() {
                 version: work.routing.load().version,
                 history: None,
             };
-            let attempts = work.attempts(selection, &received, Origin::Backlog, &lease);
+            let attempts = selection.deliver(&work, &received, Origin::Backlog, &lease);
             assert!(Box::pin(attempts).await.is_ok());
         }
         assert_eq!(began.elapsed().as_secs(), seconds);

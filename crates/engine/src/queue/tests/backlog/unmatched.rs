@@ -100,7 +100,8 @@ async fn without_the_control_store_only_the_settings_of_an_events_arrival_can_sk
         let event = fleet.rig.queue.state().waiting.remove(0);
         let story = async |work: &Processor<_, _>| {
             if let Some(version) = known_version {
-                work.refresh
+                work.routing
+                    .refresh
                     .get_or_init(|| Box::new(|_| Box::pin(async { false })));
                 let tenant = TenantRouting::new(
                     version,

@@ -121,7 +121,7 @@ async fn only_the_rejected_items_are_left_out() {
         assert_eq!(state(&work).await, Some(KeyState::Retry));
         assert_eq!(audited(&work).await, removed);
 
-        work.finish_items(&event(), "app").await;
+        work.items().finish(&event(), "app").await;
         let key = ReservedKey::SkippedItems("app", event().known_by()).encode();
         assert!(work.parking.done(&key).await.unwrap().is_empty());
         assert!(!has_progress(&work).await);
@@ -147,7 +147,7 @@ async fn a_dry_run_and_a_second_skip_change_nothing() {
 async fn another_item_in_the_same_position_is_delivered() {
     let (work, _directory) = processor(batch(&[BAD, "b"]));
     deliver(&work).await;
-    work.routing.store(routing(batch(&["a", "b"])));
+    work.routing.current.store(routing(batch(&["a", "b"])));
     skip_item(&work).await;
     assert_eq!(deliver(&work).await, ["e_0", "e_1"]);
 }

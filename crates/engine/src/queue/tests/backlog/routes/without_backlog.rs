@@ -4,10 +4,11 @@ use super::*;
 use crate::routing::ActiveDestinations;
 use crate::routing::route::RouteIndex;
 use crate::routing::tenant::{TenantMode, TenantRouting};
-use crate::work::unrouted::ParkingCauses;
+use crate::work::without_backlog::unrouted::{ParkingCauses, resume_unrouted};
 
 fn set_mode(work: &Processor<Effects, FileParking>, mode: TenantMode) {
-    work.refresh
+    work.routing
+        .refresh
         .get_or_init(|| Box::new(|_| Box::pin(async { true })));
     let tenant = TenantRouting::new(
         1,
@@ -51,7 +52,7 @@ async fn outcome(steps: &str) -> ([String; 3], u64) {
                         "returns" => {
                             fleet.reload(work, all_to("a+b"));
                             let keys = vec![("e".to_owned(), 0)];
-                            work.resume_unrouted(keys, &mut ParkingCauses::default())
+                            resume_unrouted(work, keys, &mut ParkingCauses::default())
                                 .await
                                 .unwrap();
                             continue;

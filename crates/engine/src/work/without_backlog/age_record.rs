@@ -12,8 +12,8 @@ use hookgate_interfaces::reserved::ReservedKey;
 use hookgate_message::Received;
 use serde::{Deserialize, Serialize};
 
-use super::LOG_TARGET;
 use crate::telemetry::Telemetry;
+use crate::work::LOG_TARGET;
 
 /// The stored JSON. Times are in milliseconds since the Unix epoch.
 #[derive(Serialize, Deserialize)]
@@ -26,7 +26,7 @@ struct StoredAge {
 }
 
 /// The stored age of one event at one destination.
-pub(super) struct AgeRecord<'a, P> {
+pub(crate) struct AgeRecord<'a, P> {
     parking: &'a P,
     telemetry: &'a Telemetry,
     event: &'a Received<'a>,

@@ -14,34 +14,44 @@ use hookgate_delivery::parking::damaged::DAMAGED;
 use hookgate_delivery::parking::{FailureRecord, ParkedEvent, Parking, is_finished};
 use hookgate_interfaces::payloads::PayloadError;
 
-use super::attempts::Origin;
-use super::backlog::dispatch::DispatchMode;
-use super::delivery::{DeliveryResult, unattempted};
-use super::tenants::{has_been_held, source_of};
-use super::{Processor, WorkError, WorkLease, report_failed_again};
+use super::KeyParker;
 use crate::routing::changes::without;
 use crate::routing::tenant::TenantMode;
+use crate::work::attempts::Origin;
+use crate::work::backlog::dispatch::DispatchMode;
+use crate::work::live_routing::{has_been_held, source_of};
+use crate::work::pipeline::Delivery;
+use crate::work::report::{report_failed_again, skip_unmatched, unattempted};
+use crate::work::without_backlog::unrouted::still_owed;
+use crate::work::without_backlog::{DeliveryResult, SerialDelivery};
+use crate::work::{Processor, WorkError, WorkLease};
 
-impl<D: Deliver, P: Parking> Processor<D, P> {
+pub(crate) struct ParkedRetry<'a, D, P, H> {
+    pub work: &'a Arc<Processor<D, P>>,
+    pub lease: &'a Arc<H>,
+}
+
+impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> ParkedRetry<'_, D, P, H> {
     /// Retries a parked event. Returns whether to continue with the key's next event.
-    pub(crate) async fn again<H: WorkLease + Send + 'static>(
-        self: &Arc<Self>,
+    pub(crate) async fn run(
+        &self,
         parked: ParkedEvent,
         rate: RetryRate,
-        hold: &Arc<H>,
     ) -> Result<bool, WorkError> {
+        let Self { work, lease } = *self;
         if parked.event.is_damaged() {
-            return Box::pin(self.retry_damaged(parked, &**hold)).await;
+            return Box::pin(self.retry_damaged(parked)).await;
         }
         // An earlier retry that crashed may have reached more destinations than the parked record lists.
-        let (event, mut lookup) = (&parked.event, self.look_up(&parked.event).await?);
-        self.telemetry.history.event(event);
+        let event = &parked.event;
+        let mut lookup = work.store().look_up(event).await?;
+        work.telemetry.history.event(event);
         lookup.done.extend(parked.done.iter().cloned());
         lookup.done.sort_unstable();
         lookup.done.dedup();
-        if self.cannot_copy(event) {
+        if work.large.cannot_copy(event) {
             let failed = unattempted(PayloadError::NotConfigured.to_string());
-            return self.fail_again(parked, failed, lookup.done, &**hold).await;
+            return self.fail_again(parked, failed, lookup.done).await;
         }
         let was_routed = parked
             .failed
@@ -50,66 +60,70 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         if was_routed && !has_been_held(event, &lookup.done) && !is_finished(&lookup.done) {
             // A held event is routed again when it is released, which would leave out a destination without a route. The key
             // therefore stays marked for retry instead.
-            match self.tenant_mode(event, None).await {
+            match work.routing.tenant_mode(event, None).await {
                 Some(TenantMode::Deliver) if !lookup.records.iter().any(KeyRecord::is_held) => {}
                 Some(TenantMode::Discard) => {
-                    return self.unpark(&parked, &[], false, &**hold).await;
+                    return self.unpark(&parked, &[], false).await;
                 }
                 Some(TenantMode::Deliver | TenantMode::Hold) | None => return Ok(false),
             }
-        } else if let Some(at) = Box::pin(self.hold_or_discard(event, &lookup, hold)).await? {
-            return self.unpark(&parked, &at, false, &**hold).await;
+        } else if let Some(at) =
+            Box::pin(Delivery { work, event, lease }.hold_or_discard(&lookup)).await?
+        {
+            return self.unpark(&parked, &at, false).await;
         }
-        if !was_routed && self.skips(event, &lookup.done) {
-            self.skip(event);
-            return self.unpark(&parked, &[], true, &**hold).await;
+        if !was_routed && work.routing.skips(event, &lookup.done) {
+            skip_unmatched(&work.telemetry, event);
+            return self.unpark(&parked, &[], true).await;
         }
-        let owed = self.still_owed(&parked, &lookup.done, rate);
-        let is_enabled = self.is_backlog_enabled() && owed.is_empty();
-        if let Some(worker) = self.backlog_worker().filter(|_| !is_finished(&lookup.done)) {
+        let owed = still_owed(work, &parked, &lookup.done, rate);
+        let is_enabled = work.is_backlog_enabled() && owed.is_empty();
+        if let Some(worker) = work.backlog_worker().filter(|_| !is_finished(&lookup.done)) {
             let mode = if is_enabled {
                 DispatchMode::Add(AddReason::Retry(rate, parked.failed.clone()))
             } else {
                 DispatchMode::ExistingOnly
             };
-            match worker.dispatch(event, &lookup, &mode, hold).await? {
+            match worker.dispatch(event, &lookup, &mode, lease).await? {
                 Ok(progress) if is_enabled => {
                     return self
-                        .unpark(&parked, &progress.done, progress.is_filtered, &**hold)
+                        .unpark(&parked, &progress.done, progress.is_filtered)
                         .await;
                 }
                 Ok(progress) => lookup.done = progress.done,
                 Err(_) if !owed.is_empty() => {}
-                Err(failed) => return self.fail_again(parked, failed, lookup.done, &**hold).await,
+                Err(failed) => return self.fail_again(parked, failed, lookup.done).await,
             }
         }
-        match self
-            .deliver(event, lookup.done, owed, Origin::Replay, &**hold)
+        let serial = SerialDelivery {
+            work,
+            lease: &**lease,
+        };
+        match serial
+            .deliver(event, lookup.done, owed, Origin::Replay)
             .await?
         {
             DeliveryResult::Done {
                 at, is_filtered, ..
             } => {
-                let continues = self.unpark(&parked, &at, is_filtered, &**hold).await?;
-                self.telemetry.event("retried");
+                let continues = self.unpark(&parked, &at, is_filtered).await?;
+                work.telemetry.event("retried");
                 Ok(continues)
             }
-            DeliveryResult::Dead(failed, done) => {
-                self.fail_again(parked, failed, done, &**hold).await
-            }
+            DeliveryResult::Dead(failed, done) => self.fail_again(parked, failed, done).await,
         }
     }
 
-    async fn retry_damaged(
-        &self,
-        parked: ParkedEvent,
-        hold: &impl WorkLease,
-    ) -> Result<bool, WorkError> {
-        if self.discards_damaged(source_of(&parked.event).0) {
-            return self.unpark(&parked, &[], false, hold).await;
+    async fn retry_damaged(&self, parked: ParkedEvent) -> Result<bool, WorkError> {
+        if self
+            .work
+            .routing
+            .discards_damaged(source_of(&parked.event).0)
+        {
+            return self.unpark(&parked, &[], false).await;
         }
         let done = parked.done.clone();
-        self.fail_again(parked, unattempted(DAMAGED.into()), done, hold)
+        self.fail_again(parked, unattempted(DAMAGED.into()), done)
             .await
     }
 
@@ -119,9 +133,10 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         parked: &ParkedEvent,
         at: &[String],
         is_filtered: bool,
-        hold: &impl WorkLease,
     ) -> Result<bool, WorkError> {
-        let (event, history) = (&parked.event, &self.telemetry.history);
+        let Self { work, lease } = *self;
+        let event = &parked.event;
+        let history = &work.telemetry.history;
         let failed_at = parked.failed.as_ref().map(|failed| &failed.destination);
         let owed = parked.owed_destinations();
         if owed.is_empty()
@@ -146,12 +161,12 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         }
         history.flush_event(event).await;
         failpoint::here(failpoint::AFTER_RETRY);
-        let finish = || self.parking.finish(event.group(), &event.sequence);
-        let is_unparked = self.insist(event.group(), hold, finish).await?;
+        let finish = || work.parking.finish(event.group(), &event.sequence);
+        let is_unparked = work.store().retry(event.group(), &**lease, finish).await?;
         failpoint::here(failpoint::AFTER_FINISH);
-        self.delete_kept(event, None).await;
+        work.large.delete_kept(event, None).await;
         for name in at {
-            self.finish_items(event, name).await;
+            work.items().finish(event, name).await;
         }
         Ok(!is_unparked)
     }
@@ -161,9 +176,9 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         parked: ParkedEvent,
         mut failed: FailureRecord,
         done: Vec<String>,
-        hold: &impl WorkLease,
     ) -> Result<bool, WorkError> {
-        report_failed_again(&self.telemetry, &parked.event, &failed);
+        let Self { work, lease } = *self;
+        report_failed_again(&work.telemetry, &parked.event, &failed);
         failed.keep_owed(&without(&parked.owed_destinations(), &done));
         // The name shows that the event is owed, so that the next retry does not skip it.
         if let Some(earlier) = parked
@@ -181,12 +196,18 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         };
         let event = &parked.event;
         failpoint::here(failpoint::BEFORE_FAIL_AGAIN);
-        self.insist(event.group(), hold, || self.parking.fail_again(&parked))
+        work.store()
+            .retry(event.group(), &**lease, || work.parking.fail_again(&parked))
             .await?;
         // If an earlier event arrived during this attempt, the retry must continue with it. The built-in stores ensure
         // that atomically, but another implementation of `fail_again` may have stopped it.
+        let parker = KeyParker {
+            work,
+            lease: &**lease,
+        };
         let is_before = |first: &Event| first.sequence < event.sequence;
-        self.insist(event.group(), hold, || self.resume(event, is_before))
+        work.store()
+            .retry(event.group(), &**lease, || parker.resume(event, is_before))
             .await?;
         Ok(false)
     }

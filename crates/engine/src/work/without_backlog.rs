@@ -1,16 +1,24 @@
-//! Routes one event, and delivers it to each of its destinations in turn. This is how a worker without a backlog delivers.
+//! Delivery without a backlog: routes one event, and delivers it to each of its destinations in turn.
+//!
+//! This mode serves custom parking stores, stores whose backlog is off, and retries of events that have lost a route in it.
+//! The submodules store the state that a backlog would keep with the event's entries.
+
+pub(super) mod age_record;
+pub(crate) mod owed_record;
+pub(crate) mod unrouted;
 
 use hookgate_delivery::destination::Deliver;
 use hookgate_delivery::event::Event;
+use hookgate_delivery::failpoint;
 use hookgate_delivery::parking::backlog::record::EntryRoute;
 use hookgate_delivery::parking::unrouted::{NO_ROUTE, unrouted_error};
 use hookgate_delivery::parking::{FailureRecord, Parking, is_finished};
-use hookgate_delivery::{clock, failpoint};
 use hookgate_interfaces::history::StepKind;
 use hookgate_message::Received;
 use tokio::time::Instant;
 
 use super::attempts::{Origin, Selection, Undelivered};
+use super::report::{unattempted, unattempted_at};
 use super::{Processor, WorkError, WorkLease};
 use crate::reshape::input::InputCache;
 use crate::reshape::script::Script;
@@ -29,35 +37,24 @@ pub(super) enum DeliveryResult {
     Dead(FailureRecord, Vec<String>),
 }
 
-/// Returns the `outcome` label of an event that has reached all of its destinations, `at`.
-pub(super) fn done_label(at: &[String], is_filtered: bool) -> &'static str {
-    match (at, is_filtered) {
-        ([], true) => "filtered",
-        ([], false) => "dropped",
-        _ => "done",
-    }
+/// Delivers to one destination after another, while the event stays in the queue or stays parked.
+pub(super) struct SerialDelivery<'a, D, P, H> {
+    pub work: &'a Processor<D, P>,
+    pub lease: &'a H,
 }
 
-/// Returns the failure of an event for which no destination was called.
-pub(super) fn unattempted(error: String) -> FailureRecord {
-    let now = clock::wall_ms();
-    FailureRecord {
-        error,
-        first_at: now,
-        last_at: now,
-        ..FailureRecord::default()
+impl<D: Deliver, P: Parking, H: WorkLease> SerialDelivery<'_, D, P, H> {
+    /// Like [`Self::deliver`], for an event from the queue. Its destinations are recorded if it has to wait.
+    pub(super) async fn deliver_from_queue(
+        &self,
+        event: &Event,
+        done: Vec<String>,
+        origin: Origin,
+    ) -> Result<DeliveryResult, WorkError> {
+        let delivery = Box::pin(self.deliver(event, done, Vec::new(), origin));
+        owed_record::with_owed_record(self.work, event, self.lease, delivery).await
     }
-}
 
-/// Like [`unattempted`], at one destination.
-pub(super) fn unattempted_at(destination: &str, error: String) -> FailureRecord {
-    FailureRecord {
-        destination: destination.to_owned(),
-        ..unattempted(error)
-    }
-}
-
-impl<D: Deliver, P: Parking> Processor<D, P> {
     /// Delivers an event to each of its destinations that is not listed in `done`. Earlier routes have selected the
     /// destinations `pending`.
     pub(super) async fn deliver(
@@ -66,7 +63,6 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         mut done: Vec<String>,
         mut pending: Vec<String>,
         origin: Origin,
-        hold: &impl WorkLease,
     ) -> Result<DeliveryResult, WorkError> {
         if is_finished(&done) {
             return Ok(DeliveryResult::Done {
@@ -97,14 +93,17 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
                     cache: &cache,
                     has_passed: false,
                 };
-                match self.attempts(selection, &received, origin, hold).await {
+                match selection
+                    .deliver(self.work, &received, origin, self.lease)
+                    .await
+                {
                     Ok(()) => failpoint::here(failpoint::AFTER_EFFECT),
                     // A destination that has already excluded the event may select it now.
-                    Err(Undelivered::Filtered) if self.routing.load().version != version => {
+                    Err(Undelivered::Filtered) if self.work.routing.load().version != version => {
                         continue 'routing;
                     }
                     Err(Undelivered::Filtered) => {
-                        self.telemetry.filtered(&received, &[&name]);
+                        self.work.telemetry.filtered(&received, &[&name]);
                         is_filtered = true;
                         continue;
                     }
@@ -129,9 +128,9 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
                 done.push(name.clone());
                 // Skip the progress record for the last destination, because the message is acknowledged next.
                 if let Some(next) = pending.last() {
-                    self.record_progress(event, &done, next, hold).await?;
+                    self.record_progress(event, &done, next).await?;
                     is_noted = true;
-                    self.finish_items(event, &name).await;
+                    self.work.items().finish(event, &name).await;
                 }
             }
             return Ok(DeliveryResult::Done {
@@ -148,9 +147,8 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         event: &Event,
         done: &[String],
         next: &str,
-        hold: &impl WorkLease,
     ) -> Result<(), WorkError> {
-        let history = &self.telemetry.history;
+        let history = &self.work.telemetry.history;
         // Otherwise the event would count as delivered while that destination's circuit is open.
         history.step(
             event,
@@ -159,15 +157,18 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
             "for its turn at this destination",
         );
         history.flush().await;
-        let write = || self.parking.progress(event.known_by(), done);
-        self.insist(event.group(), hold, write).await?;
+        let write = || self.work.parking.progress(event.known_by(), done);
+        self.work
+            .store()
+            .retry(event.group(), self.lease, write)
+            .await?;
         failpoint::here(failpoint::AFTER_PROGRESS);
         Ok(())
     }
 
     /// Returns the current filters of each of an event's destinations, or nothing if its tenant has no filters.
     fn filters_by_destination(&self, event: &Received<'_>) -> Vec<(String, Vec<Script>)> {
-        let routing = self.routing.load();
+        let routing = self.work.routing.load();
         let names = routing
             .has_filters(event.tenant)
             .then(|| routing.route(event));
@@ -188,7 +189,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         done: &[String],
         pending: &mut Vec<String>,
     ) -> Result<u64, FailureRecord> {
-        let routing = self.routing.load();
+        let routing = self.work.routing.load();
         let matched = match routing.route(received) {
             None if pending.is_empty() => return Err(unattempted(NO_ROUTE.into())),
             matched => matched.unwrap_or_default(),
@@ -199,7 +200,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
             let exists = routing.get(&name).is_some();
             let replacement = routing.replacement(&EntryRoute::of(received), &[], 0, &name);
             if exists && replacement.is_certain && !replacement.successors.is_empty() {
-                self.telemetry.history.rerouted(event, &name);
+                self.work.telemetry.history.rerouted(event, &name);
             } else if exists
                 && !routing
                     .source_routes(received.tenant, received.source)

@@ -1,24 +1,23 @@
-//! Decides whether this worker may route an event of a tenant that the management API defines.
+//! Holds the current routing, and decides whether this worker may route an event with it.
 //!
 //! A gateway may know a tenant's settings before this worker does. The worker therefore refreshes its copy if the event was
 //! accepted with a later version, or if the copy has no route for the event. If it cannot, or the tenant is paused or
 //! unknown, the event moves to the tenant's [`held_backlog`]. The later events of its key follow it until that is empty.
 
-use std::sync::Arc;
+use std::borrow::Cow;
+use std::sync::{Arc, OnceLock};
 
+use arc_swap::{ArcSwap, Guard};
 use futures_util::future::BoxFuture;
-use hookgate_delivery::broker::REST;
 use hookgate_delivery::destination::Deliver;
 use hookgate_delivery::event::Event;
-use hookgate_delivery::parking::backlog::record::KeyRecord;
-use hookgate_delivery::parking::backlog::store::KeyLookup;
-use hookgate_delivery::parking::{Parking, is_finished};
-use hookgate_message::tenant_version;
-use tokio::time::sleep;
+use hookgate_delivery::guard;
+use hookgate_message::{Received, tenant_version};
+use tokio::sync::Notify;
 
-use super::backlog::dispatch::DispatchMode;
-use super::{Processor, WorkError, WorkLease};
+use crate::pending_reload::PendingReload;
 use crate::routing::tenant::{TenantMode, held_backlog, is_held};
+use crate::routing::{ActiveDestination, Routing};
 
 /// Applies the current settings of the named tenant. The result is `false` if they cannot be read.
 pub type TenantRefresh = Box<dyn Fn(String) -> BoxFuture<'static, bool> + Send + Sync>;
@@ -37,7 +36,40 @@ pub(crate) fn has_been_held(event: &Event, done: &[String]) -> bool {
     !done.is_empty() && done.contains(&held_backlog(source_of(event).0))
 }
 
-impl<D: Deliver, P: Parking> Processor<D, P> {
+/// The routing of a running worker, which reloads and the management API replace.
+pub struct LiveRouting<D> {
+    pub(crate) current: ArcSwap<Routing<D>>,
+    /// Notified after `current` has been replaced.
+    pub(super) reloaded: Notify,
+    /// Set if the management API defines tenants.
+    pub refresh: OnceLock<TenantRefresh>,
+    /// Set if the configuration is reloaded.
+    pub pending_reload: OnceLock<Arc<PendingReload>>,
+}
+
+impl<D> LiveRouting<D> {
+    /// Starts with the given routing.
+    pub fn new(routing: Routing<D>) -> Self {
+        Self {
+            current: ArcSwap::from_pointee(routing),
+            reloaded: Notify::new(),
+            refresh: OnceLock::new(),
+            pending_reload: OnceLock::new(),
+        }
+    }
+
+    /// Returns the current routing for brief use.
+    pub fn load(&self) -> Guard<Arc<Routing<D>>> {
+        self.current.load()
+    }
+
+    /// Returns the current routing for use across an `await`.
+    pub fn load_full(&self) -> Arc<Routing<D>> {
+        self.current.load_full()
+    }
+}
+
+impl<D: Deliver> LiveRouting<D> {
     /// Returns the mode of an event's tenant, or `None` if the tenant's current settings are unknown. `backlog` is the
     /// destination in whose backlog the event is.
     pub(crate) async fn tenant_mode(
@@ -56,7 +88,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         };
         let ((tenant, source), version) = (source_of(event), tenant_version(&event.message));
         let is_doubtful = version.is_some_and(|version| {
-            let routing = self.routing.load();
+            let routing = self.load();
             let is_unknown = |name| routing.get(name).is_none() && name != held_backlog(tenant);
             let would_park = || {
                 !routing.has_route(tenant, source, event.kind()) || backlog.is_some_and(is_unknown)
@@ -77,7 +109,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
 
     /// Like [`Self::tenant_mode`], without a refresh. An event has a `version` if the API defined its tenant when it arrived.
     pub(super) fn known_mode(&self, tenant: &str, version: Option<u64>) -> Option<TenantMode> {
-        let routing = self.routing.load();
+        let routing = self.load();
         match routing.tenant(tenant).map(|known| known.mode) {
             // Without a version, the event belongs to a tenant of the file that has the name of a deleted one.
             Some(TenantMode::Discard) if version.is_none() => Some(TenantMode::Deliver),
@@ -94,50 +126,16 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
 
     /// Returns whether a damaged event can be removed, because its tenant is deleted.
     pub(super) fn discards_damaged(&self, tenant: &str) -> bool {
-        let routing = self.routing.load();
+        let routing = self.load();
         !routing.file_tenants.contains(tenant)
             && routing
                 .tenant(tenant)
                 .is_some_and(|known| known.mode == TenantMode::Discard)
     }
 
-    /// Returns `None` if an event can be routed now. Otherwise holds or discards it, and returns its new progress, which is
-    /// empty if it was discarded. While the backlog is off, a held event waits here.
-    pub(super) async fn hold_or_discard<H: WorkLease + Send + 'static>(
-        self: &Arc<Self>,
-        event: &Event,
-        lookup: &KeyLookup,
-        hold: &Arc<H>,
-    ) -> Result<Option<Vec<String>>, WorkError> {
-        if has_been_held(event, &lookup.done) {
-            return Ok(Some(lookup.done.clone()));
-        }
-        let follows_held = lookup.records.iter().any(KeyRecord::is_held);
-        while !is_finished(&lookup.done) {
-            match self.tenant_mode(event, None).await {
-                Some(TenantMode::Deliver) if !follows_held => break,
-                Some(TenantMode::Discard) => return Ok(Some(Vec::new())),
-                Some(TenantMode::Deliver | TenantMode::Hold) | None => {}
-            }
-            if let Some(worker) = self
-                .backlog_worker()
-                .filter(|_| follows_held || self.is_backlog_enabled())
-            {
-                let mode = DispatchMode::Held(held_backlog(source_of(event).0));
-                let progress = Box::pin(worker.dispatch(event, lookup, &mode, hold)).await?;
-                return Ok(progress.ok().map(|progress| progress.done));
-            }
-            hold.over()
-                .run_until_cancelled(sleep(REST))
-                .await
-                .ok_or(WorkError::Stopping)?;
-        }
-        Ok(None)
-    }
-
     /// Returns whether a destination belongs to a tenant whose events must wait.
     pub(crate) fn is_owner_held(&self, destination: &str) -> bool {
-        is_held(self.routing.load().owner(destination))
+        is_held(self.load().owner(destination))
     }
 
     /// Returns whether this worker has the current routes of the API's tenants.
@@ -146,5 +144,68 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
             Some(refresh) => refresh(String::new()).await,
             None => true,
         }
+    }
+
+    pub(crate) fn has_route(&self, event: &Event) -> bool {
+        let (tenant, source) = source_of(event);
+        self.load().has_route(tenant, source, event.kind())
+    }
+
+    /// Returns whether to skip an event. The caller has refreshed the routes through [`Self::tenant_mode`]. If the event has
+    /// reached any destination in `done`, earlier routes may have selected others too.
+    pub(crate) fn skips(&self, event: &Event, done: &[String]) -> bool {
+        let (tenant, source) = source_of(event);
+        let routing = self.load();
+        // A worker that lacks the settings with which the event was accepted may lack its route.
+        let has_settings = |version| match routing.tenant(tenant) {
+            Some(known) => known.version >= version && known.mode == TenantMode::Deliver,
+            None => routing.file_tenants.contains(tenant),
+        };
+        done.is_empty()
+            && routing.skips(tenant, source, event.kind())
+            && tenant_version(&event.message).is_none_or(has_settings)
+    }
+
+    /// Returns the event's sort position among its key's parked events, if one of its destinations enforces the
+    /// provider's sequence.
+    pub(crate) fn guarded_position(&self, event: &Event) -> Option<String> {
+        let routing = self.load();
+        if !routing.has_guard {
+            return None;
+        }
+        let guards = |name: &str| {
+            routing
+                .get(name)
+                .is_some_and(|to| to.destination.call.guards_sequence())
+        };
+        let event = Received::read_unresolved(&event.message).ok()?;
+        let names = routing.route(&event)?;
+        let sequence = guard::sequence(&event).ok()?;
+        names
+            .into_iter()
+            .any(guards)
+            .then(|| guard::place(sequence))
+    }
+
+    /// Returns the event with its position among the events that are parked for all destinations.
+    pub(super) fn positioned<'a>(&self, event: &'a Event) -> Cow<'a, Event> {
+        match self.guarded_position(event) {
+            Some(sequence) => Cow::Owned(Event {
+                sequence,
+                ..event.clone()
+            }),
+            None => Cow::Borrowed(event),
+        }
+    }
+
+    /// Returns whether a destination is unchanged, and its tenant is neither paused nor deleted.
+    pub(super) fn is_current(&self, name: &str, active: &ActiveDestination<D>) -> bool {
+        let routing = self.load();
+        routing
+            .get(name)
+            .is_some_and(|current| std::ptr::eq(active, &raw const **current))
+            && routing
+                .owner(name)
+                .is_none_or(|tenant| tenant.mode == TenantMode::Deliver)
     }
 }

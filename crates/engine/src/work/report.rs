@@ -1,0 +1,79 @@
+//! Describes, counts and logs the results of events.
+
+use hookgate_delivery::event::Event;
+use hookgate_delivery::parking::FailureRecord;
+use hookgate_delivery::{clock, program};
+
+use super::{LOG_TARGET, WorkOutcome};
+use crate::telemetry::Telemetry;
+
+/// Returns the `outcome` label of an event that has reached all of its destinations, `at`.
+pub(super) fn done_label(at: &[String], is_filtered: bool) -> &'static str {
+    match (at, is_filtered) {
+        ([], true) => "filtered",
+        ([], false) => "dropped",
+        _ => "done",
+    }
+}
+
+/// Returns the failure of an event for which no destination was called.
+pub(super) fn unattempted(error: String) -> FailureRecord {
+    let now = clock::wall_ms();
+    FailureRecord {
+        error,
+        first_at: now,
+        last_at: now,
+        ..FailureRecord::default()
+    }
+}
+
+/// Like [`unattempted`], at one destination.
+pub(super) fn unattempted_at(destination: &str, error: String) -> FailureRecord {
+    FailureRecord {
+        destination: destination.to_owned(),
+        ..unattempted(error)
+    }
+}
+
+/// Records and logs that an event's key has been parked. Alarms match the log message.
+pub(crate) fn report_parked(telemetry: &Telemetry, event: &Event, failed: &FailureRecord) {
+    telemetry.notifications.key_parked(event, failed);
+    telemetry
+        .history
+        .parked(event, &failed.destination, &failed.error);
+    tracing::error!(
+        target: LOG_TARGET,
+        id = event.id(),
+        key = event.group(),
+        source = event.source(),
+        kind = event.kind(),
+        destination = failed.destination,
+        attempts = failed.attempts,
+        error = failed.error,
+        "an event failed for good: its key is parked (`{} parked show`)",
+        program::name()
+    );
+}
+
+pub(super) fn report_failed_again(telemetry: &Telemetry, event: &Event, failed: &FailureRecord) {
+    telemetry
+        .history
+        .parked(event, &failed.destination, &failed.error);
+    tracing::error!(
+        target: LOG_TARGET,
+        id = event.id(),
+        key = event.group(),
+        error = failed.error,
+        "a parked event failed again"
+    );
+}
+
+/// Records that an event is skipped because no route matches it.
+pub(crate) fn skip_unmatched(telemetry: &Telemetry, event: &Event) -> WorkOutcome {
+    telemetry.history.unmatched(event, "");
+    telemetry.event("filtered");
+    WorkOutcome::Done {
+        at: Vec::new(),
+        is_noted: false,
+    }
+}

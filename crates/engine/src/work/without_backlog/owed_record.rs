@@ -1,0 +1,138 @@
+//! Records the destinations of an event that waits in a worker without a backlog.
+//!
+//! Such an event stays in the queue, so a progress record under a key of its own lists them. After a redelivery, a worker
+//! with other routes then knows which destinations are owed the event.
+
+use std::time::Duration;
+
+use hookgate_delivery::destination::Deliver;
+use hookgate_delivery::event::Event;
+use hookgate_delivery::parking::unrouted::unrouted_error;
+use hookgate_delivery::parking::{FailureRecord, Parking, ParkingError, is_finished};
+use hookgate_interfaces::reserved::ReservedKey;
+use hookgate_message::{Received, tenant_version};
+use tokio::time::sleep;
+
+use crate::reshape::input::InputCache;
+use crate::routing::Routing;
+use crate::routing::changes::without;
+use crate::routing::tenant::TenantMode;
+use crate::work::live_routing::{has_been_held, source_of};
+use crate::work::report::unattempted_at;
+use crate::work::{Processor, WorkError, WorkLease};
+
+/// How long a delivery runs before its destinations are recorded, and the minimum time between updates.
+const RECORD_AFTER: Duration = Duration::from_secs(1);
+
+fn key(event: &Event) -> String {
+    ReservedKey::OwedDestinations(event.known_by()).encode()
+}
+
+/// The difference between an event's recorded destinations and its routes.
+struct RouteComparison {
+    selected: Vec<String>,
+    /// The recorded destinations to which no route matches the event.
+    unmatched: Vec<String>,
+    /// Whether the routes select a new destination, which replaces the unmatched ones.
+    has_successor: bool,
+}
+
+impl RouteComparison {
+    fn new<D: Deliver>(routing: &Routing<D>, event: &Event, recorded: &[String]) -> Self {
+        let message = event.whole();
+        let cache = InputCache::default();
+        let routed = Received::read_unresolved(&message)
+            .ok()
+            .and_then(|received| routing.filter(&received, (!event.is_large()).then_some(&cache)))
+            .unwrap_or_default();
+        let matched = [&routed.selected[..], &routed.excluded].concat();
+        let mut unmatched = recorded.to_vec();
+        unmatched.retain(|name| !matched.contains(&name.as_str()));
+        let added = without(&routed.selected, recorded);
+        Self {
+            has_successor: !without(&added, &routed.undecided).is_empty(),
+            selected: routed.selected.into_iter().map(str::to_owned).collect(),
+            unmatched,
+        }
+    }
+
+    fn into_owed(mut self) -> Vec<String> {
+        if !self.has_successor {
+            self.selected.append(&mut self.unmatched);
+        }
+        self.selected
+    }
+}
+
+/// Runs a delivery without a backlog, and keeps a record of its destinations while it has to wait.
+pub(super) async fn with_owed_record<D: Deliver, P: Parking, T>(
+    work: &Processor<D, P>,
+    event: &Event,
+    lease: &impl WorkLease,
+    delivery: impl Future<Output = Result<T, WorkError>>,
+) -> Result<T, WorkError> {
+    let mut routing = work.routing.load_full();
+    let mut may_exist = event.receives > 1;
+    let record = async {
+        let mut recorded = Vec::new();
+        loop {
+            sleep(RECORD_AFTER).await;
+            let owed = RouteComparison::new(&routing, event, &recorded).into_owed();
+            let version = routing.version;
+            // Holding the routing during a long wait would keep its destinations alive after a reload.
+            drop(routing);
+            if owed != recorded {
+                may_exist = true;
+                let key = key(event);
+                let write = || work.parking.progress(&key, &owed);
+                let _ = work.store().retry(event.group(), lease, write).await;
+                recorded = owed;
+            }
+            let reloaded = work.routing.reloaded.notified();
+            if work.routing.load().version == version {
+                reloaded.await;
+            }
+            routing = work.routing.load_full();
+        }
+    };
+    let result = tokio::select! {
+        biased;
+        result = delivery => result?,
+        never = record => never,
+    };
+    if may_exist {
+        // A record that is left behind can at worst repeat the event.
+        let _ = work.parking.forget(&key(event)).await;
+    }
+    Ok(result)
+}
+
+/// Returns the failure with which to park a redelivered event that has lost a route while it was waiting.
+pub(crate) async fn lost_routes<D: Deliver, P: Parking>(
+    work: &Processor<D, P>,
+    event: &Event,
+    done: &[String],
+) -> Result<Option<FailureRecord>, ParkingError> {
+    let mode = work
+        .routing
+        .known_mode(source_of(event).0, tenant_version(&event.message));
+    if is_finished(done) || has_been_held(event, done) || mode == Some(TenantMode::Discard) {
+        return Ok(None);
+    }
+    let mut owed = work.parking.done(&key(event)).await?;
+    if owed.is_empty() {
+        return Ok(None);
+    }
+    let mut routes = RouteComparison::new(&work.routing.load(), event, &owed);
+    routes.unmatched.retain(|name| !done.contains(name));
+    if routes.has_successor {
+        for name in &routes.unmatched {
+            work.telemetry.history.rerouted(event, name);
+        }
+        return Ok(None);
+    }
+    Ok(routes.unmatched.first().map(|name| {
+        owed.retain(|other| other != name && !done.contains(other));
+        unattempted_at(name, unrouted_error(name, &owed))
+    }))
+}

@@ -1,0 +1,126 @@
+//! Keeps an event owed to the destinations whose routes were deleted while it waited in a worker without a backlog.
+//! Its key is parked for all destinations until a route returns.
+
+use std::collections::HashMap;
+
+use hookgate_delivery::clock::wall_ms;
+use hookgate_delivery::destination::Deliver;
+use hookgate_delivery::parking::backlog::record::{EntryRoute, RetryRate};
+use hookgate_delivery::parking::command::Change;
+use hookgate_delivery::parking::view::ParkedView;
+use hookgate_delivery::parking::{ParkedEvent, Parking, ParkingError};
+use hookgate_message::Received;
+
+use crate::reshape::input::InputCache;
+use crate::routing::Routing;
+use crate::routing::changes::without;
+use crate::routing::tenant::is_held;
+use crate::work::Processor;
+
+/// The maximum number of new parked keys that one round reads, so that they do not delay operators' retries.
+const READS_PER_ROUND: usize = 100;
+
+/// The rate of a retry that a worker starts, which is too high to limit anything. It tells a worker with other routes that no
+/// operator has asked to apply them, and a key's record has no other field for that.
+const AUTOMATIC_RATE: u32 = 999_999_999;
+
+/// The routes for which a parked key waits.
+struct AwaitedRoutes {
+    event: EntryRoute,
+    destinations: Vec<String>,
+}
+
+impl AwaitedRoutes {
+    fn have_returned<D: Deliver>(&self, routing: &Routing<D>) -> bool {
+        let routes = routing.source_routes(&self.event.tenant, &self.event.source);
+        !is_held(routing.tenant(&self.event.tenant))
+            && self.destinations.iter().all(|name| routes.names(name))
+    }
+
+    fn of(parked: &ParkedEvent) -> Option<Self> {
+        let failed = parked
+            .failed
+            .as_ref()
+            .filter(|failed| failed.awaits_routes())?;
+        Some(Self {
+            event: EntryRoute::of(&Received::read_unresolved(&parked.event.message).ok()?),
+            destinations: failed
+                .owed_destinations()
+                .into_iter()
+                .map(str::to_owned)
+                .collect(),
+        })
+        .filter(|awaited| !awaited.destinations.is_empty())
+    }
+}
+
+/// Caches the awaited routes by key and parking time, so that a poll does not read every parked key's first event.
+#[derive(Default)]
+pub(crate) struct ParkingCauses(HashMap<(String, u64), Option<AwaitedRoutes>>);
+
+/// Returns the destinations that a retry must not leave out, even if no route matches the event to them.
+pub(crate) fn still_owed<D: Deliver, P: Parking>(
+    work: &Processor<D, P>,
+    parked: &ParkedEvent,
+    done: &[String],
+    rate: RetryRate,
+) -> Vec<String> {
+    let mut owed = without(&parked.owed_destinations(), done);
+    if owed.is_empty() {
+        return Vec::new();
+    }
+    let routing = work.routing.load();
+    let message = parked.event.whole();
+    let cache = InputCache::default();
+    if rate.per_second != AUTOMATIC_RATE
+        && let Ok(received) = Received::read_unresolved(&message)
+        && let Some(routed) =
+            routing.filter(&received, (!parked.event.is_large()).then_some(&cache))
+    {
+        let known = [&owed[..], &routed.undecided].concat();
+        let is_replaced = !without(&without(&routed.selected, &known), done).is_empty();
+        let is_released = is_replaced || routing.drops(&EntryRoute::of(&received));
+        let routes = routing.source_routes(received.tenant, received.source);
+        owed.retain(|name| routes.names(name) || (!is_released && routing.get(name).is_some()));
+    }
+    owed.into_iter().map(str::to_owned).collect()
+}
+
+/// Marks the keys whose route has returned for retry. `keys` are those that are parked for all destinations.
+pub(crate) async fn resume_unrouted<D: Deliver, P: Parking>(
+    work: &Processor<D, P>,
+    keys: Vec<(String, u64)>,
+    causes: &mut ParkingCauses,
+) -> Result<(), ParkingError> {
+    let view = ParkedView::for_all(&*work.parking);
+    let has_returned = |cause: &Option<AwaitedRoutes>| {
+        cause
+            .as_ref()
+            .is_some_and(|awaited| awaited.have_returned(&work.routing.load()))
+    };
+    let mut known = std::mem::take(&mut causes.0);
+    let mut unread = Vec::new();
+    for key in keys {
+        match known.remove(&key) {
+            Some(cause) if !has_returned(&cause) => drop(causes.0.insert(key, cause)),
+            _ => unread.push(key),
+        }
+    }
+    // A key that cannot be read must not always come before the others.
+    fastrand::shuffle(&mut unread);
+    for key in unread.into_iter().take(READS_PER_ROUND) {
+        let Some(first) = view.first(&key.0).await? else {
+            continue;
+        };
+        let cause = AwaitedRoutes::of(&first);
+        if has_returned(&cause) {
+            let mut change = Change::retry_for(&first.event, wall_ms());
+            change.audit.rate = AUTOMATIC_RATE;
+            change.audit.reason = "a route has returned".into();
+            view.change(&change).await?;
+        } else {
+            causes.0.insert(key, cause);
+        }
+    }
+    Ok(())
+}
