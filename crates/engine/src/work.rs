@@ -110,7 +110,7 @@ pub struct Processor<D, P> {
     /// The bodies of large events.
     pub large: LargeBodies,
     /// The progress of events that a transform has split.
-    pub sent_batches: items::SentBatches,
+    sent_batches: items::SentBatches,
     /// The metrics and the history.
     pub telemetry: Arc<Telemetry>,
     /// Cancelled to start shutdown. It interrupts waiting, but not attempts in progress.
@@ -126,15 +126,33 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
             RouteIndex::new(work.routes),
             work.backoff,
         );
+        Self::with_routing(routing, work.parking, work.telemetry, work.stop, limits)
+    }
+
+    /// Like [`Self::new`], with a routing that may have filters and transforms.
+    pub fn with_routing(
+        routing: Routing<D>,
+        parking: Arc<P>,
+        telemetry: Arc<Telemetry>,
+        stop: CancellationToken,
+        limits: &Limits,
+    ) -> Self {
         Self {
             routing: LiveRouting::new(routing),
-            backlog: BacklogRuntime::of(&*work.parking, limits),
-            parking: work.parking,
+            backlog: BacklogRuntime::of(&*parking, limits),
+            parking,
             large: LargeBodies::default(),
             sent_batches: items::SentBatches::default(),
-            telemetry: work.telemetry,
-            stop: work.stop,
+            telemetry,
+            stop,
         }
+    }
+
+    /// Waits for `delay`. Returns `None` as soon as the worker stops.
+    async fn sleep(&self, delay: Duration) -> Option<()> {
+        self.stop
+            .run_until_cancelled(tokio::time::sleep(delay))
+            .await
     }
 
     fn store(&self) -> StoreAccess<'_, P> {

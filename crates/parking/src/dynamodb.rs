@@ -389,12 +389,7 @@ impl ParkedStore for DynamoParking {
         after: Option<&str>,
         limit: usize,
     ) -> Result<Vec<(String, Key)>, ParkingError> {
-        let mut query = self.partition("keys");
-        if let Some(after) = after.filter(|after| !after.is_empty()) {
-            query = query
-                .key_condition_expression("pk = :pk AND sk > :after")
-                .expression_attribute_values(":after", text(after));
-        }
+        let query = self.partition_after("keys", after.filter(|after| !after.is_empty()));
         let items = self.items(query, limit).await?;
         let page = items.iter().map(|item| {
             let group = read(item, "sk", as_text)?;
@@ -410,14 +405,7 @@ impl ParkedStore for DynamoParking {
         limit: usize,
     ) -> Result<Vec<ParkedEvent>, ParkingError> {
         // `!` sorts before every character of a sequence number, and `$` sorts after `#`.
-        let query = self
-            .partition(&format!("key#{group}"))
-            .key_condition_expression("pk = :pk AND sk BETWEEN :first AND :last")
-            .expression_attribute_values(
-                ":first",
-                text(format!("e#{}!", after.unwrap_or_default())),
-            )
-            .expression_attribute_values(":last", text("e$"));
+        let query = self.range(group, &format!("e#{}!", after.unwrap_or_default()), "e$");
         for _ in 0..ROUNDS {
             let (heads, mut events) = (self.items(query.clone(), limit).await?, Vec::new());
             for head in &heads {

@@ -95,6 +95,13 @@ impl Backlog {
         KeyBacklog::new(Arc::clone(&self.writer), self.worker, id, record)
     }
 
+    /// Returns the backlog of one key, with its current record.
+    pub async fn open(&self, key: &str, destination: &str) -> Result<KeyBacklog, ParkingError> {
+        let mut key = self.key(BacklogId::new(key, destination), None);
+        key.refresh().await?;
+        Ok(key)
+    }
+
     /// Writes an event's progress record as part of a batch. An empty list deletes the record.
     pub async fn progress(&self, effect: &str, done: &[String]) -> Result<(), ParkingError> {
         let write = BacklogWrite {

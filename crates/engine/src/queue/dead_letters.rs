@@ -8,12 +8,10 @@
 use std::collections::HashMap;
 
 use hookgate_delivery::broker::{Broker, Pulled, REST};
-use hookgate_delivery::clock::wall_ms;
 use hookgate_delivery::destination::Deliver;
 use hookgate_delivery::event::Event;
 use hookgate_delivery::parking::backlog::key::AddReason;
 use hookgate_delivery::parking::backlog::parked::ParkedScope;
-use hookgate_delivery::parking::backlog::record::BacklogId;
 use hookgate_delivery::parking::kept::KeepError;
 use hookgate_delivery::parking::view::ParkedView;
 use hookgate_delivery::parking::{FailureRecord, Parking, ParkingError, is_finished};
@@ -21,7 +19,6 @@ use hookgate_message::Received;
 use tokio::time::sleep;
 
 use super::Engine;
-use crate::reshape::input::InputCache;
 use crate::routing::changes::without;
 use crate::routing::tenant::TenantMode;
 use crate::work::WorkOutcome;
@@ -30,7 +27,7 @@ use crate::work::backlog::entry::RoutedEvent;
 use crate::work::live_routing::has_been_held;
 use crate::work::parked::park;
 use crate::work::pipeline::record_acknowledgement;
-use crate::work::report::{report_parked, skip_unmatched};
+use crate::work::report::{report_parked, skip_unmatched, unattempted};
 use crate::work::without_backlog::owed_record::lost_routes;
 
 /// The released log target, which filters and queries depend on. It differs from the module path.
@@ -43,16 +40,11 @@ const OFTEN: u32 = 5;
 const REMEMBERED: usize = 1_000;
 
 fn never_acknowledged(event: &Event, then: &str) -> FailureRecord {
-    let now = wall_ms();
+    let attempts = event.receives;
+    let error = format!("received {attempts} times and never acknowledged: {then}");
     FailureRecord {
-        error: format!(
-            "received {} times and never acknowledged: {then}",
-            event.receives
-        ),
-        attempts: event.receives,
-        first_at: now,
-        last_at: now,
-        ..FailureRecord::default()
+        attempts,
+        ..unattempted(error)
     }
 }
 
@@ -176,25 +168,17 @@ async fn park_at_destinations<D: Deliver, P: Parking>(
     failed: &FailureRecord,
     mut done: Vec<String>,
 ) -> Result<Option<Vec<String>>, KeepError> {
-    let (message, routing, mut positions) =
-        (event.whole(), backlog.work.routing.load_full(), Vec::new());
-    let routed = Received::read_unresolved(&message)
-        .ok()
-        .and_then(|received| {
-            Some((
-                routing.filter(
-                    &received,
-                    (!event.is_large()).then_some(&InputCache::default()),
-                )?,
-                received,
-            ))
-        });
-    let Some((routed, received)) = &routed else {
+    let work = &backlog.work;
+    let message = event.whole();
+    let routing = work.routing.load_full();
+    let Ok(received) = &Received::read_unresolved(&message) else {
         return Ok(None);
     };
-    backlog
-        .work
-        .telemetry
+    let Some(routed) = &routing.filter_once(received, event) else {
+        return Ok(None);
+    };
+    let mut positions = Vec::new();
+    work.telemetry
         .filtered(received, &without(&routed.excluded, &done));
     let letter = RoutedEvent {
         routing: &routing,
@@ -207,29 +191,25 @@ async fn park_at_destinations<D: Deliver, P: Parking>(
             ..failed.clone()
         };
         let mut new = letter.entry(
-            &*backlog.work.large.keep(event).await?,
+            &*work.large.keep(event).await?,
             name,
             AddReason::Failed(failed.clone()),
         );
         if !new.is_guarded {
-            let entries = ParkedView::new(&*backlog.work.parking, ParkedScope::Destination(name));
+            let entries = ParkedView::new(&*work.parking, ParkedScope::Destination(name));
             new.position = place(&entries, event, after.clone()).await?;
             new.entry.event.sequence.clone_from(&new.position);
         }
-        let mut key = backlog
-            .runtime
-            .backlog
-            .key(BacklogId::new(event.group(), name), None);
+        let mut key = backlog.runtime.backlog.open(event.group(), name).await?;
         done.push(name.to_owned());
-        key.refresh().await?;
         key.add(&mut new, Some(&done)).await?;
-        report_parked(&backlog.work.telemetry, event, &failed);
+        report_parked(&work.telemetry, event, &failed);
         backlog.notify_of(&key);
         positions.push(new.position);
     }
     if let Some(lowest) = positions.into_iter().min() {
         event.sequence = lowest;
-        backlog.work.telemetry.event("parked");
+        work.telemetry.event("parked");
     }
     Ok(Some(done))
 }

@@ -26,6 +26,7 @@ use tokio::sync::Notify;
 use super::*;
 use crate::routing::route::Route;
 use crate::telemetry::Telemetry;
+use crate::work::testing::destination;
 
 /// An in-memory FIFO queue. It returns no messages of a key that already has a message in flight.
 #[derive(Default)]
@@ -243,24 +244,15 @@ impl TestEngine {
     }
 
     fn engine(&self) -> Arc<Engine<FakeBroker, Effects, FileParking>> {
-        let destination = || Destination {
-            call: self.effects.clone(),
-            breaker: Breaker::new(breaker::Limits {
-                failures: 3,
-                rest: Duration::from_secs(5),
-            }),
-        };
         let work = Work {
             destinations: self
                 .names
                 .iter()
-                .map(|name| ((*name).to_owned(), destination()))
+                .map(|name| ((*name).to_owned(), destination(self.effects.clone())))
                 .collect(),
             routes: vec![Route {
-                tenant: "*".into(),
-                source: "*".into(),
-                kind: "*".into(),
                 to: self.names.iter().map(|name| (*name).to_owned()).collect(),
+                ..Route::all_to("")
             }],
             parking: Arc::clone(&self.parking),
             backoff: Backoff {
@@ -307,6 +299,20 @@ impl TestEngine {
     }
 }
 
+/// Returns a failure that asks for a retry after this many seconds.
+fn retry_after(seconds: u64) -> Failure {
+    Failure::Transient {
+        reason: "later".into(),
+        after: Some(Duration::from_secs(seconds)),
+    }
+}
+
+#[track_caller]
+fn assert_metric<D, P>(work: &Processor<D, P>, text: &str) {
+    let metrics = work.telemetry.encode();
+    assert!(metrics.contains(text), "{metrics}");
+}
+
 fn numbered(key: &str, count: usize) -> Vec<String> {
     (0..count).map(|n| format!("{key}{n}")).collect()
 }
@@ -333,7 +339,7 @@ async fn keys_go_side_by_side_and_each_in_order() {
 
 #[tokio::test]
 async fn a_poison_event_parks_its_key_and_a_retry_brings_it_in_order() {
-    let rig = TestEngine::new();
+    let mut rig = TestEngine::new();
     rig.effects
         .fail("a1", Failure::Permanent("404".into()), u32::MAX);
     for n in 0..4 {
@@ -349,10 +355,7 @@ async fn a_poison_event_parks_its_key_and_a_retry_brings_it_in_order() {
 
     rig.effects.heal();
     asked(&*rig.parking, CommandKind::Retry, None).await;
-    let rig = TestEngine {
-        stop: CancellationToken::new(),
-        ..rig
-    };
+    rig.stop = CancellationToken::new();
     // An event that arrives during the retry is delivered after the parked events.
     rig.queue.send(sample("a", "a4", 20));
     rig.until(async || rig.of("a").len() == 5 && rig.queue.is_empty())
@@ -415,7 +418,7 @@ async fn receipts_are_extended_while_an_event_is_at_work() {
 
 #[tokio::test]
 async fn an_event_whose_receipt_was_lost_has_no_second_effect() {
-    let rig = TestEngine::new();
+    let mut rig = TestEngine::new();
     rig.queue.state().loses_receipts = true;
     rig.queue.send(sample("a", "a0", 1));
     rig.until(async || rig.effects.seen().len() == 1).await;
@@ -428,10 +431,7 @@ async fn an_event_whose_receipt_was_lost_has_no_second_effect() {
     for event in again {
         rig.queue.send(event);
     }
-    let rig = TestEngine {
-        stop: CancellationToken::new(),
-        ..rig
-    };
+    rig.stop = CancellationToken::new();
     rig.until(async || rig.queue.is_empty()).await;
     assert_eq!(rig.effects.seen(), ["a0"]);
 }
@@ -458,10 +458,7 @@ async fn a_stop_gives_back_what_waits_and_nothing_is_lost() {
     let done = rig.effects.seen().len();
     assert!(done < 5, "{done}");
     assert_eq!(rig.queue.state().waiting.len() + done, 5);
-    let rig = TestEngine {
-        stop: CancellationToken::new(),
-        ..rig
-    };
+    rig.stop = CancellationToken::new();
     rig.until(async || rig.queue.is_empty()).await;
     assert_eq!(rig.effects.seen(), numbered("a", 5));
 }

@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use hookgate_delivery::destination::Deliver;
+use hookgate_delivery::event::Event;
 use hookgate_delivery::parking::backlog::record::EntryRoute;
 use hookgate_message::Received;
 use tokio::time::Instant;
@@ -170,5 +171,15 @@ impl<D: Deliver> Routing<D> {
             }
         }
         Some(result)
+    }
+
+    /// Like [`Self::filter`], for a caller that does not attempt the event and so has no use for its parsed input.
+    pub(crate) fn filter_once(
+        &self,
+        received: &Received<'_>,
+        event: &Event,
+    ) -> Option<FilterResult<'_>> {
+        let cache = InputCache::default();
+        self.filter(received, (!event.is_large()).then_some(&cache))
     }
 }

@@ -15,6 +15,7 @@ use hookgate_delivery::{clock, program};
 use hookgate_message::{Message, Received, tenant_version};
 use tokio::time::{Instant, sleep};
 
+use super::report::unattempted_at;
 use super::without_backlog::age_record::AgeRecord;
 use super::{LOG_TARGET, Processor, Waiting, WorkLease};
 use crate::reshape::input::InputCache;
@@ -124,14 +125,8 @@ impl Selection<'_> {
         let name = self.name;
         loop {
             let Some(active) = work.routing.load().get(name).cloned() else {
-                let now = clock::wall_ms();
-                return Err(Undelivered::Failed(FailureRecord {
-                    error: removal_message(name, ""),
-                    destination: name.to_owned(),
-                    attempts: 0,
-                    first_at: now,
-                    last_at: now,
-                }));
+                let failed = unattempted_at(name, removal_message(name, ""));
+                return Err(Undelivered::Failed(failed));
             };
             match self.series(work, &active, event, origin, hold).await {
                 Ok(()) => return Ok(()),

@@ -47,7 +47,7 @@ pub struct ItemBatch<'a, D> {
 
 /// The keys of the records of the batches whose last item has been sent. Knowing them saves other events a call to the store.
 #[derive(Default)]
-pub struct SentBatches(Mutex<HashSet<String>>);
+pub(super) struct SentBatches(Mutex<HashSet<String>>);
 
 impl SentBatches {
     fn lock(&self) -> MutexGuard<'_, HashSet<String>> {

@@ -65,9 +65,10 @@ impl<D: Deliver, P: Parking, H: WorkLease> KeyParker<'_, D, P, H> {
         // After a redelivery, the event may be the one that parked the key.
         let history = &work.telemetry.history;
         let parked = ParkedView::for_all(&*work.parking);
-        let first = match history.0.is_enabled() && event.receives > 1 {
-            true => parked.first(key).await.ok().flatten(),
-            false => None,
+        let first = if history.0.is_enabled() && event.receives > 1 {
+            parked.first(key).await.ok().flatten()
+        } else {
+            None
         };
         match first
             .filter(|first| is_itself(&first.event))

@@ -17,7 +17,7 @@ pub(super) fn done_label(at: &[String], is_filtered: bool) -> &'static str {
 }
 
 /// Returns the failure of an event for which no destination was called.
-pub(super) fn unattempted(error: String) -> FailureRecord {
+pub(crate) fn unattempted(error: String) -> FailureRecord {
     let now = clock::wall_ms();
     FailureRecord {
         error,

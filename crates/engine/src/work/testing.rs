@@ -31,6 +31,15 @@ impl Deliver for Recorder {
     }
 }
 
+/// Returns a destination whose circuit opens for five seconds after three failures.
+pub(crate) fn destination<D>(call: D) -> Destination<D> {
+    let breaker = Breaker::new(hookgate_delivery::breaker::Limits {
+        failures: 3,
+        rest: Duration::from_secs(5),
+    });
+    Destination { call, breaker }
+}
+
 pub(crate) type TestProcessor = Processor<Recorder, FileParking>;
 
 /// Returns a routing that sends all events to the destination `app`.
@@ -42,13 +51,7 @@ pub(crate) fn paced_routing(
     declaration: Declaration,
     pace: Option<Pace>,
 ) -> Arc<Routing<Recorder>> {
-    let destination = Destination {
-        call: Recorder(Mutex::default(), pace),
-        breaker: Breaker::new(hookgate_delivery::breaker::Limits {
-            failures: 3,
-            rest: Duration::from_secs(5),
-        }),
-    };
+    let destination = destination(Recorder(Mutex::default(), pace));
     Arc::new(Routing::new(
         [("app".to_owned(), destination)].into(),
         [("app".to_owned(), declaration)].into(),

@@ -18,11 +18,10 @@ use hookgate_delivery::parking::store::ParkedStore as _;
 use hookgate_delivery::parking::{KEYS_PAGE, Parking as _, ParkingError};
 
 use super::backlog_items::{
-    SEPARATOR, SHARDS, WriteItems, entry_part_at, entry_prefix, key_partition, parked_sort_key,
-    shard,
+    SEPARATOR, SHARDS, WriteItems, entry_part_at, entry_prefix, parked_sort_key, shard,
 };
 use super::record::{
-    Item, as_bytes, as_number, as_text, at, key_at, marker_at, number, read, text,
+    Item, as_bytes, as_number, as_text, at, key_at, key_partition, marker_at, number, read, text,
 };
 use super::{DynamoParking, ROUNDS};
 
@@ -88,13 +87,7 @@ impl DynamoParking {
         limit: usize,
     ) -> Result<Vec<Item>, ParkingError> {
         let queries = (0..SHARDS).map(|shard| {
-            let query = self.partition(&partition(shard));
-            let query = match after {
-                Some(after) => query
-                    .key_condition_expression("pk = :pk AND sk > :after")
-                    .expression_attribute_values(":after", text(after)),
-                None => query,
-            };
+            let query = self.partition_after(&partition(shard), after);
             self.items(query, limit)
         });
         let mut items = try_join_all(queries).await?.concat();
@@ -271,11 +264,11 @@ impl BacklogStore for DynamoParking {
         limit: usize,
     ) -> Result<Vec<PlacedEntry>, ParkingError> {
         let prefix = entry_prefix(id);
-        let query = self
-            .partition(&key_partition(&id.key))
-            .key_condition_expression("pk = :pk AND sk BETWEEN :first AND :last")
-            .expression_attribute_values(":first", text(format!("{prefix}{from}")))
-            .expression_attribute_values(":last", text(format!("{prefix}{}", char::MAX)));
+        let query = self.range(
+            &id.key,
+            &format!("{prefix}{from}"),
+            &format!("{prefix}{}", char::MAX),
+        );
         for _ in 0..ROUNDS {
             let (heads, mut entries) = (self.items(query.clone(), limit).await?, Vec::new());
             for head in &heads {

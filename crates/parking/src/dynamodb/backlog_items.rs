@@ -25,7 +25,7 @@ use hookgate_delivery::parking::backlog::store::{BacklogWrite, KeyChange};
 use ring::digest::{SHA256, digest};
 
 use super::DynamoParking;
-use super::record::{Item, PART, at, done_at, done_item, names, number, text};
+use super::record::{Item, PART, at, done_at, done_item, key_partition, names, number, text};
 
 /// The number of shards. It is part of the stored format.
 pub(super) const SHARDS: u8 = 8;
@@ -34,10 +34,6 @@ pub(super) const SEPARATOR: char = '\u{1f}';
 
 pub(super) fn shard(key: &str) -> u8 {
     digest(&SHA256, key.as_bytes()).as_ref()[0] % SHARDS
-}
-
-pub(super) fn key_partition(key: &str) -> String {
-    format!("key#{key}")
 }
 
 pub(super) fn record_at(id: &BacklogId) -> Item {

@@ -15,7 +15,7 @@ use hookgate_delivery::outcome::chain;
 use hookgate_delivery::parking::error::THROTTLED;
 use hookgate_delivery::parking::{Key, ParkedEvent, ParkingError};
 
-use super::record::{self, Item, key_at, names, parked_key, text};
+use super::record::{self, Item, key_at, key_partition, names, parked_key, text};
 use super::{DynamoParking, ROUNDS};
 
 /// Returns whether the code of an error, or of the reason for a cancelled transaction, means throttling.
@@ -80,6 +80,25 @@ impl DynamoParking {
         query
             .key_condition_expression("pk = :pk")
             .expression_attribute_values(":pk", text(pk))
+    }
+
+    /// Like [`Self::partition`], for the items whose sort key follows `after`.
+    pub(super) fn partition_after(&self, pk: &str, after: Option<&str>) -> QueryFluentBuilder {
+        let query = self.partition(pk);
+        match after {
+            Some(after) => query
+                .key_condition_expression("pk = :pk AND sk > :after")
+                .expression_attribute_values(":after", text(after)),
+            None => query,
+        }
+    }
+
+    /// Returns a query builder for an ordering key's items from the sort key `first` to `last`.
+    pub(super) fn range(&self, key: &str, first: &str, last: &str) -> QueryFluentBuilder {
+        self.partition(&key_partition(key))
+            .key_condition_expression("pk = :pk AND sk BETWEEN :first AND :last")
+            .expression_attribute_values(":first", text(first))
+            .expression_attribute_values(":last", text(last))
     }
 
     /// Runs a query, following pagination, and returns up to `limit` items.

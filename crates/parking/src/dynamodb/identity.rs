@@ -69,12 +69,7 @@ impl DynamoParking {
 
     /// Returns the last position of a key that is parked for all destinations.
     async fn last_parked(&self, key: &str) -> Result<Option<String>, ParkingError> {
-        let query = self
-            .partition(&format!("key#{key}"))
-            .key_condition_expression("pk = :pk AND sk BETWEEN :first AND :last")
-            .expression_attribute_values(":first", text("e#"))
-            .expression_attribute_values(":last", text("e$"))
-            .scan_index_forward(false);
+        let query = self.range(key, "e#", "e$").scan_index_forward(false);
         let Some(item) = self.items(query, 1).await?.pop() else {
             return Ok(None);
         };

@@ -36,21 +36,25 @@ pub(super) fn number(number: impl std::fmt::Display + Copy) -> AttributeValue {
     AttributeValue::N(number.to_string())
 }
 
+pub(super) fn key_partition(key: &str) -> String {
+    format!("key#{key}")
+}
+
 pub(super) fn key_at(group: &str) -> Item {
     at("keys", group)
 }
 
 /// Returns the key of a parked key's marker. It sorts directly before the key's backlog records.
 pub(super) fn marker_at(group: &str) -> Item {
-    at(&format!("key#{group}"), "k#")
+    at(&key_partition(group), "k#")
 }
 
 pub(super) fn event_at(group: &str, sequence: &str) -> Item {
-    at(&format!("key#{group}"), &format!("e#{sequence}"))
+    at(&key_partition(group), &format!("e#{sequence}"))
 }
 
 pub(super) fn part_at(group: &str, sequence: &str, part: usize) -> Item {
-    at(&format!("key#{group}"), &format!("p#{sequence}#{part:03}"))
+    at(&key_partition(group), &format!("p#{sequence}#{part:03}"))
 }
 
 pub(super) fn done_at(known_by: &str) -> Item {

@@ -7,9 +7,7 @@ use hookgate_delivery::parking::backlog::Backlog;
 use hookgate_delivery::parking::backlog::key::{
     AddReason, KeyBacklog, LeaseResult, MAX_INTERRUPTIONS, NewEntry, Release, RemovalReason,
 };
-use hookgate_delivery::parking::backlog::record::{
-    BacklogEntry, BacklogId, BacklogState, EntryRoute,
-};
+use hookgate_delivery::parking::backlog::record::{BacklogState, EntryRoute, PlacedEntry};
 use hookgate_delivery::parking::backlog::route_check::RouteCheck;
 use hookgate_delivery::parking::backlog::settings::BacklogSettings;
 use hookgate_delivery::parking::command::RelatedStores;
@@ -56,9 +54,7 @@ fn rejected(destination: &str) -> FailureRecord {
 }
 
 async fn open(backlog: &Backlog, key: &str, destination: &str) -> KeyBacklog {
-    let mut key = backlog.key(BacklogId::new(key, destination), None);
-    key.refresh().await.unwrap();
-    key
+    backlog.open(key, destination).await.unwrap()
 }
 
 pub(super) async fn add(backlog: &Backlog, destination: &str, mut new: NewEntry) {
@@ -66,18 +62,26 @@ pub(super) async fn add(backlog: &Backlog, destination: &str, mut new: NewEntry)
     key.add(&mut new, None).await.unwrap();
 }
 
+async fn park(backlog: &Backlog, destination: &str, key: &str, n: u64) {
+    let reason = AddReason::Failed(rejected(destination));
+    add(backlog, destination, entry(key, n, reason)).await;
+}
+
+async fn lease(key: &mut KeyBacklog, position: &str) -> LeaseResult {
+    key.lease(position, BacklogState::Waiting).await.unwrap()
+}
+
+async fn remove(key: &mut KeyBacklog, entry: &PlacedEntry) {
+    key.remove(entry, RemovalReason::Delivered, None)
+        .await
+        .unwrap();
+}
+
 /// Delivers the first entry, and returns its id.
 async fn deliver_first(key: &mut KeyBacklog) -> Option<String> {
     let first = key.first().await.unwrap()?;
-    assert_eq!(
-        key.lease(&first.position, BacklogState::Waiting)
-            .await
-            .unwrap(),
-        LeaseResult::Granted
-    );
-    key.remove(&first, RemovalReason::Delivered, None)
-        .await
-        .unwrap();
+    assert_eq!(lease(key, &first.position).await, LeaseResult::Granted);
+    remove(key, &first).await;
     Some(first.entry.event.id().to_owned())
 }
 
@@ -150,10 +154,7 @@ async fn a_stale_record_neither_loses_nor_repeats_an_entry(parking: &impl Parkin
     let first = drainer.first().await.unwrap().unwrap();
     adder.add(&mut entry("a", 3, NOW), None).await.unwrap();
     for _ in 0..2 {
-        drainer
-            .remove(&first, RemovalReason::Delivered, None)
-            .await
-            .unwrap();
+        remove(&mut drainer, &first).await;
     }
     assert_eq!(totals(&one).await, ["app a 1"]);
     assert_eq!(deliver_first(&mut drainer).await.unwrap(), "a3");
@@ -185,11 +186,7 @@ async fn one_task_at_a_time_has_the_lease(parking: &impl Parking) {
     let mut holder = open(&backlog, "a", "app").await;
     holder.add(&mut new, None).await.unwrap();
     let mut other = open(&backlog, "a", "app").await;
-    let lease = async |key: &mut KeyBacklog| {
-        key.lease(&new.position, BacklogState::Waiting)
-            .await
-            .unwrap()
-    };
+    let lease = async |key: &mut KeyBacklog| lease(key, &new.position).await;
     assert_eq!(
         (lease(&mut other).await, lease(&mut holder).await),
         (LeaseResult::Denied, LeaseResult::Granted)
@@ -224,10 +221,7 @@ async fn abandoned_leases_park_the_key_and_released_ones_do_not() {
     add(&worker(&parking), "app", entry("a", 1, NOW)).await;
     for is_released in [[true; 9].as_slice(), &[false; MAX_INTERRUPTIONS as usize]].concat() {
         let mut key = open(&worker(&parking), "a", "app").await;
-        assert_eq!(
-            key.lease(&position, BacklogState::Waiting).await.unwrap(),
-            LeaseResult::Granted
-        );
+        assert_eq!(lease(&mut key, &position).await, LeaseResult::Granted);
         if is_released {
             key.release(&position, &Release::Unchanged).await.unwrap();
         }
@@ -254,12 +248,7 @@ async fn keys_are_found_by_due_time_and_counted_by_tenant(parking: &impl Parking
         )
         .await;
     }
-    add(
-        &backlog,
-        "app",
-        entry("c1", 1, AddReason::Failed(rejected("app"))),
-    )
-    .await;
+    park(&backlog, "app", "c1", 1).await;
     add(&backlog, "ap", entry("a1", 1, NOW)).await;
     let due = backlog.store.due("app", 2).await.unwrap();
     assert_eq!(
@@ -272,15 +261,11 @@ async fn keys_are_found_by_due_time_and_counted_by_tenant(parking: &impl Parking
     let mut key = open(&backlog, "a2", "app").await;
     let first = key.first().await.unwrap().unwrap();
     assert_eq!(
-        key.lease(&first.position, BacklogState::Waiting)
-            .await
-            .unwrap(),
+        lease(&mut key, &first.position).await,
         LeaseResult::Denied,
         "not due"
     );
-    key.remove(&first, RemovalReason::Delivered, None)
-        .await
-        .unwrap();
+    remove(&mut key, &first).await;
     assert_eq!(backlog.store.oldest("app").await.unwrap(), Some(NOON + 6));
 }
 
@@ -289,12 +274,7 @@ async fn a_parked_key_is_one_entry_for_all_of_its_destinations(parking: &impl Pa
     fill(parking, "a", 1).await;
     assert!(backlog.store.lookup("a", "").await.unwrap().may_be_parked);
     for (key, destination) in [("a", "one"), ("a", "two"), ("a!", "one"), ("b", "two")] {
-        add(
-            &backlog,
-            destination,
-            entry(key, 1, AddReason::Failed(rejected(destination))),
-        )
-        .await;
+        park(&backlog, destination, key, 1).await;
         add(&backlog, destination, entry(key, 2, NOW)).await;
     }
     add(&backlog, "three", entry("a", 1, NOW)).await;
@@ -321,12 +301,7 @@ async fn a_parked_key_is_one_entry_for_all_of_its_destinations(parking: &impl Pa
 
 async fn an_operator_changes_a_key_during_an_attempt(parking: &impl Parking) {
     let backlog = worker(parking);
-    add(
-        &backlog,
-        "app",
-        entry("a", 0, AddReason::Failed(rejected("app"))),
-    )
-    .await;
+    park(&backlog, "app", "a", 0).await;
     for n in 1..60 {
         add(&backlog, "app", entry("a", n, NOW)).await;
     }
@@ -378,9 +353,7 @@ async fn an_earlier_entry_takes_the_place_of_a_failing_one(parking: &impl Parkin
     assert_eq!(key.state(), Some(BacklogState::Waiting));
 
     let second = key.first().await.unwrap().unwrap();
-    key.lease(&second.position, BacklogState::Waiting)
-        .await
-        .unwrap();
+    lease(&mut key, &second.position).await;
     key.release(&second.position, &Release::Parked(rejected("app")))
         .await
         .unwrap();
@@ -460,17 +433,10 @@ async fn concurrent_writers_agree_with_a_model(parking: &impl Parking) {
                 let Some(first) = key.first().await.unwrap() else {
                     continue;
                 };
-                if key
-                    .lease(&first.position, BacklogState::Waiting)
-                    .await
-                    .unwrap()
-                    == LeaseResult::Granted
-                {
+                if lease(&mut key, &first.position).await == LeaseResult::Granted {
                     let next = expected.borrow_mut().get_mut(&name).unwrap().pop_front();
                     assert_eq!(next.as_deref(), Some(first.entry.event.id()));
-                    key.remove(&first, RemovalReason::Delivered, None)
-                        .await
-                        .unwrap();
+                    remove(&mut key, &first).await;
                 }
             }
         }

@@ -13,9 +13,7 @@ use hookgate_engine::pending_reload::PendingReload;
 use hookgate_engine::queue::Engine;
 use hookgate_engine::telemetry::Telemetry;
 use hookgate_engine::work::Processor;
-use hookgate_engine::work::backlog::BacklogRuntime;
 use hookgate_engine::work::large::LargeBodies;
-use hookgate_engine::work::live_routing::LiveRouting;
 use hookgate_history::{Recorder, RecorderMetrics};
 use hookgate_parking::any::{AnyParking, ParkingSettings};
 use hookgate_parking::file::layout::ADMIN_FILE;
@@ -65,17 +63,17 @@ impl<D: Deliver> WorkerInstance<D> {
         let payloads = plan
             .payloads
             .map(|location| PayloadStore::new(location, telemetry.payload_errors.clone()));
-        let work = Processor {
-            large: payloads.clone().map_or_else(LargeBodies::default, |store| {
-                LargeBodies::new(store, parking.backlog_store(), plan.limits.max_bytes)
-            }),
-            backlog: BacklogRuntime::of(&parking, &plan.limits),
-            sent_batches: hookgate_engine::work::items::SentBatches::default(),
-            parking: Arc::new(parking),
-            routing: LiveRouting::new(plan.routing),
-            telemetry: Arc::new(telemetry),
+        let mut work = Processor::with_routing(
+            plan.routing,
+            Arc::new(parking),
+            Arc::new(telemetry),
             stop,
-        };
+            &plan.limits,
+        );
+        if let Some(store) = payloads.clone() {
+            let parking = work.parking.backlog_store();
+            work.large = LargeBodies::new(store, parking, plan.limits.max_bytes);
+        }
         Ok(Self {
             work: Arc::new(work),
             history,

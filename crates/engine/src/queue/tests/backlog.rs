@@ -9,11 +9,18 @@ use hookgate_delivery::parking::backlog::settings::ENABLED;
 
 use super::troubles::seconds;
 use super::*;
-use crate::routing::Routing;
+use crate::routing::route::RouteIndex;
 use crate::routing::route::unmatched::Unmatched;
+use crate::routing::tenant::{TenantMode, TenantRouting};
+use crate::routing::{ActiveDestinations, Routing};
 
 const fn ms(count: u64) -> Duration {
     Duration::from_millis(count)
+}
+
+fn empty_tenant(version: u64, mode: TenantMode) -> TenantRouting<Effects> {
+    let destinations = ActiveDestinations::default();
+    TenantRouting::new(version, mode, destinations, RouteIndex::default())
 }
 
 /// Destinations with their own behavior. An event goes to those that its tenant's name lists, separated by `+`.
@@ -83,21 +90,9 @@ impl Fleet {
     }
 
     fn routing(&self, routes: Vec<Route>) -> Routing<Effects> {
-        let destination = |(name, call): (&String, &Effects)| {
-            let breaker = Breaker::new(breaker::Limits {
-                failures: 3,
-                rest: seconds(5),
-            });
-            (
-                name.clone(),
-                Destination {
-                    call: call.clone(),
-                    breaker,
-                },
-            )
-        };
-        let destinations = self.destinations.iter().map(destination).collect();
-        let mut index = crate::routing::route::RouteIndex::new(routes);
+        let named = |(name, call): (&String, &Effects)| (name.clone(), destination(call.clone()));
+        let destinations = self.destinations.iter().map(named).collect();
+        let mut index = RouteIndex::new(routes);
         index.unmatched.default = self.unmatched;
         Routing::new(destinations, BTreeMap::new(), index, Backoff::default())
     }
@@ -117,11 +112,7 @@ async fn a_destination_that_is_slow_or_down_delays_another_by_less_than_a_second
         for n in 0..400 {
             fleet.send("a", &format!("a{}", n % 200), &format!("a{n}"));
             if is_down {
-                fleet.destinations["a"].fail(
-                    &format!("a{n}"),
-                    Failure::unavailable("down"),
-                    u32::MAX,
-                );
+                fleet.fail("a", &[&format!("a{n}")]);
             }
         }
         fleet.send("b", "b", "b0");
@@ -250,11 +241,7 @@ async fn destinations_that_never_answer_leave_room_for_a_backlog_that_drains() {
     for n in 0..800 {
         fleet.send(&format!("s{}", n % 20), &format!("s{n}"), &format!("s{n}"));
     }
-    let later = Failure::Transient {
-        reason: "later".into(),
-        after: Some(seconds(3)),
-    };
-    fleet.destinations["a"].fail("a0", later, 1);
+    fleet.destinations["a"].fail("a0", retry_after(3), 1);
     for id in numbered("a", 30) {
         fleet.send("a", "a", &id);
     }
@@ -267,7 +254,7 @@ async fn an_unusable_store_leaves_events_in_the_queue() {
     let fleet = Fleet::new([("a", ms(1)), ("b", ms(1))]);
     let [file, away] = ["parking.redb", "away"].map(|name| fleet.rig.directory.path().join(name));
     std::fs::rename(&file, &away).unwrap();
-    fleet.destinations["a"].fail("a0", Failure::unavailable("down"), u32::MAX);
+    fleet.fail("a", &["a0"]);
     for id in numbered("a", 3) {
         fleet.send("a", "a", &id);
     }
@@ -287,11 +274,7 @@ async fn an_unusable_store_leaves_events_in_the_queue() {
 #[tokio::test(start_paused = true)]
 async fn an_event_stays_in_the_queue_if_the_backlog_is_turned_off_during_its_attempt() {
     let fleet = Fleet::new([("a", ms(800)), ("b", ms(1))]);
-    let later = Failure::Transient {
-        reason: "later".into(),
-        after: Some(seconds(20)),
-    };
-    fleet.destinations["a"].fail("a0", later, 2);
+    fleet.destinations["a"].fail("a0", retry_after(20), 2);
     fleet.send("a", "a", "a0");
     let store = fleet.rig.parking.backlog().unwrap().0;
     fleet
@@ -311,11 +294,7 @@ async fn an_event_stays_in_the_queue_if_the_backlog_is_turned_off_during_its_att
 #[tokio::test(start_paused = true)]
 async fn a_redelivered_message_does_not_repeat_an_entry_that_has_drained() {
     let mut fleet = Fleet::new([("a", ms(1)), ("b", ms(1))]);
-    let later = Failure::Transient {
-        reason: "later".into(),
-        after: Some(seconds(2)),
-    };
-    fleet.destinations["a"].fail("a0", later, 1);
+    fleet.destinations["a"].fail("a0", retry_after(2), 1);
     fleet.send("a", "a", "a0");
     fleet.rig.queue.state().loses_receipts = true;
     fleet.during(async |_| sleep(seconds(5)).await).await;
@@ -329,7 +308,7 @@ async fn a_redelivered_message_does_not_repeat_an_entry_that_has_drained() {
 #[tokio::test(start_paused = true)]
 async fn a_dead_letter_takes_its_place_in_a_backlog_and_parks_the_key_when_its_turn_comes() {
     let fleet = Fleet::new([("a", ms(1)), ("b", ms(1))]);
-    fleet.destinations["a"].fail("a0", Failure::unavailable("down"), u32::MAX);
+    fleet.fail("a", &["a0"]);
     let event = |n, sequence| {
         sample("a", &format!("a{n}"), sequence)
             .with("/acme/", "/a/")
@@ -359,11 +338,7 @@ async fn a_dead_letter_takes_its_place_in_a_backlog_and_parks_the_key_when_its_t
 #[tokio::test(start_paused = true)]
 async fn an_engine_whose_future_is_dropped_stops_draining_and_can_run_again() {
     let rig = TestEngine::filled(1, 2);
-    let later = Failure::Transient {
-        reason: "later".into(),
-        after: Some(seconds(5)),
-    };
-    rig.effects.fail("0.0", later, 1);
+    rig.effects.fail("0.0", retry_after(5), 1);
     let engine = rig.engine();
     timeout(seconds(2), engine.run()).await.unwrap_err();
     sleep(seconds(20)).await;
@@ -380,11 +355,7 @@ async fn moving_to_the_backlog_does_not_renew_the_quick_retries_of_a_conflict() 
     fleet
         .during(async |work| {
             sleep(seconds(600)).await;
-            assert!(
-                work.telemetry
-                    .encode()
-                    .contains("outcome=\"backlogged\"} 1")
-            );
+            assert_metric(work, "outcome=\"backlogged\"} 1");
         })
         .await;
     let made = 1000 - fleet.destinations["a"].failures.lock().unwrap()["e0"].1;

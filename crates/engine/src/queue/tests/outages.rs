@@ -302,8 +302,10 @@ async fn max_age_spans_receives_and_excludes_a_pause() {
         failed.error,
         "still failing after 3days (`retry.max_age`): 503"
     );
-    let metrics = scenario.engine.work.telemetry.encode();
-    assert!(metrics.contains("events_expired_total{destination=\"app\"} 1"));
+    assert_metric(
+        &scenario.engine.work,
+        "events_expired_total{destination=\"app\"} 1",
+    );
 }
 
 #[tokio::test(start_paused = true)]

@@ -17,11 +17,7 @@ async fn an_event_that_waits_for_its_next_attempt_is_not_sent_after_skip_drop_or
         for wait in [2, 600] {
             let rig = TestEngine::new();
             fill(&*rig.parking, "a", 2).await;
-            let later = Failure::Transient {
-                reason: "later".into(),
-                after: Some(seconds(wait)),
-            };
-            rig.effects.fail("a0", later, 1);
+            rig.effects.fail("a0", retry_after(wait), 1);
             asked(&*rig.parking, CommandKind::Retry, None).await;
             rig.during(async |_| {
                 sleep(seconds(1)).await;
@@ -63,10 +59,10 @@ async fn many_keys_are_all_counted_and_retried_a_bounded_number_at_once() {
     }
     rig.during(async |work| {
         sleep(seconds(1)).await;
-        assert!(work.telemetry.encode().contains("parked_keys 1010\n"));
+        assert_metric(work, "parked_keys 1010\n");
         asked(&*rig.parking, CommandKind::Retry, None).await;
         sleep(seconds(4)).await;
-        assert!(work.telemetry.encode().contains("parked_events 0\n"));
+        assert_metric(work, "parked_events 0\n");
     })
     .await;
     assert_eq!(rig.effects.seen().len(), 1_010);

@@ -265,10 +265,6 @@ async fn an_event_that_is_limited_for_its_maximum_age_is_given_up() {
             worker.limit("");
             sleep(seconds(10)).await;
         }
-        let metrics = worker.work.telemetry.encode();
-        assert!(
-            metrics.contains("expired_total{destination=\"app\"} 1"),
-            "{metrics}"
-        );
+        assert_metric(&worker.work, "expired_total{destination=\"app\"} 1");
     }
 }

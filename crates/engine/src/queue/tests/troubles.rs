@@ -62,14 +62,10 @@ async fn nothing_is_started_after_an_event_that_could_not_be_acknowledged() {
 async fn a_waiting_event_is_given_up_when_the_queue_is_silent_for_a_whole_visibility() {
     let mut rig = TestEngine::filled(1, 2);
     (rig.has_backlog, rig.queue.state().latency) = (false, seconds(999));
-    let later = Failure::Transient {
-        reason: "later".into(),
-        after: Some(seconds(70)),
-    };
-    rig.effects.fail("0.0", later, 1);
+    rig.effects.fail("0.0", retry_after(70), 1);
     rig.during(async |work| {
         sleep(seconds(90)).await;
-        assert!(work.telemetry.encode().contains("receipts_lost_total 1"));
+        assert_metric(work, "receipts_lost_total 1");
     })
     .await;
     assert!(
@@ -153,11 +149,7 @@ async fn attempts_that_stand_in_line_are_not_made_once_the_circuit_is_open() {
     }
     rig.during(async |work| {
         sleep(seconds(4)).await;
-        assert!(
-            work.telemetry
-                .encode()
-                .contains("result=\"transient\"} 3\n")
-        );
+        assert_metric(work, "result=\"transient\"} 3\n");
     })
     .await;
 }
@@ -217,7 +209,7 @@ async fn a_late_pull_gives_up_only_the_keys_that_the_queue_does_not_confirm() {
         }
         sleep(seconds(70)).await;
         assert_eq!(rig.effects.seen(), ["fresh", "throttled"]);
-        assert!(work.telemetry.encode().contains("receipts_lost_total 2"));
+        assert_metric(work, "receipts_lost_total 2");
     })
     .await;
 }

@@ -98,7 +98,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         for record in &records {
             if self.is_outdated(&rules, record) {
                 // Postponing the key would keep it from the other worker too.
-                self.work.stop.run_until_cancelled(sleep(MAX_DELAY)).await;
+                self.work.sleep(MAX_DELAY).await;
                 return Ok(Way::Blocked(Release::Unchanged));
             }
             let mut source = self

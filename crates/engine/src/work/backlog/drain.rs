@@ -39,7 +39,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         let mut key = self.runtime.backlog.key(id, None);
         if let Err(error) = self.drain_if_due(&mut key, reason).await {
             self.log_failure(key.id(), &error);
-            self.work.stop.run_until_cancelled(sleep(REST)).await;
+            self.work.sleep(REST).await;
         }
     }
 
@@ -62,10 +62,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         };
         if key.is_leased_elsewhere(now) {
             // The next search may find the key again.
-            self.work
-                .stop
-                .run_until_cancelled(sleep(LEASED_DELAY))
-                .await;
+            self.work.sleep(LEASED_DELAY).await;
             return Ok(());
         }
         let _resources = match reason {
@@ -108,7 +105,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                 return self.release_key(key, &entry, Release::Unchanged).await;
             };
             let must_yield = || self.postponement(&record, reason).is_some();
-            let mut lease = EntryLease::new(key, &entry, state, &work.stop, &work.telemetry);
+            let mut lease = EntryLease::new(key, &entry, state, work);
             lease.must_yield = &must_yield;
             let began = Instant::now();
             let turn = EntryTurn {
@@ -146,7 +143,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                 if let Some(delay) = self.postponement(&record, reason) {
                     return key.postpone(delay).await;
                 }
-                work.stop.run_until_cancelled(sleep(REST)).await;
+                work.sleep(REST).await;
             }
             let is_blocked = matches!(result, EntryResult::Blocked);
             next = self
@@ -199,7 +196,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             && let Some(first) = key.first().await?
         {
             let work = &self.work;
-            EntryLease::new(key, &first, state, &work.stop, &work.telemetry)
+            EntryLease::new(key, &first, state, work)
                 .is_acquired()
                 .await;
             self.release_key(key, &first, release).await?;
@@ -218,13 +215,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         self.runtime.detached_bytes.fetch_add(entry.size, Relaxed);
         self.runtime.spawn(async move {
             let BacklogWorker { work, runtime } = &worker;
-            let lease = EntryLease::new(
-                &mut key,
-                &entry,
-                BacklogState::Waiting,
-                &work.stop,
-                &work.telemetry,
-            );
+            let lease = EntryLease::new(&mut key, &entry, BacklogState::Waiting, work);
             let result = runtime.cut.run_until_cancelled(lease.during(attempt)).await;
             let result = result
                 .and_then(Result::ok)

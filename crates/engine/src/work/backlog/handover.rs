@@ -6,9 +6,7 @@ use hookgate_delivery::clock::wall_ms;
 use hookgate_delivery::destination::Deliver;
 use hookgate_delivery::parking::backlog::key::{KeyBacklog, Release};
 use hookgate_delivery::parking::backlog::mixed_fleet::CopiedRange;
-use hookgate_delivery::parking::backlog::record::{
-    BacklogId, BacklogState, KeyRecord, PlacedEntry,
-};
+use hookgate_delivery::parking::backlog::record::{BacklogState, KeyRecord, PlacedEntry};
 use hookgate_delivery::parking::backlog::route_check::ReviewResult;
 use hookgate_delivery::parking::backlog::store::after_position;
 use hookgate_delivery::parking::{EVENTS_PAGE, Parking, ParkingError};
@@ -226,11 +224,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                 new.position.clone_from(&entry.position);
             }
             new.entry.moved_from = Some(record.id.destination.clone());
-            let mut key = self
-                .runtime
-                .backlog
-                .key(BacklogId::new(&record.id.key, name), None);
-            key.refresh().await?;
+            let mut key = self.runtime.backlog.open(&record.id.key, name).await?;
             if !key.accept_handover(&mut new).await? {
                 return Ok(false);
             }

@@ -13,7 +13,6 @@ use hookgate_message::Received;
 use super::BacklogWorker;
 use super::entry::{RoutedEvent, inherited_reason};
 use super::settle::EntryResult;
-use crate::reshape::input::InputCache;
 use crate::routing::changes::without;
 use crate::work::report::unattempted_at;
 
@@ -26,8 +25,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         received: &Received<'_>,
     ) -> Result<EntryResult, ParkingError> {
         let routing = &*self.work.routing.load_full();
-        let cache = InputCache::default();
-        let routed = routing.filter(received, (!event.is_large()).then_some(&cache));
+        let routed = routing.filter_once(received, event);
         let progress = ReservedKey::HeldProgress(&event.sequence, event.known_by()).encode();
         let mut done = self.work.parking.done(&progress).await?;
         done.extend(

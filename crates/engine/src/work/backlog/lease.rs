@@ -14,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::telemetry::Telemetry;
 use crate::work::report::report_parked;
-use crate::work::{LOG_TARGET, Waiting, WorkLease};
+use crate::work::{LOG_TARGET, Processor, Waiting, WorkLease};
 
 /// How long after a write an operator's retry may continue without checking that it has not been stopped.
 const FRESH_RETRY: Duration = Duration::from_millis(100);
@@ -38,12 +38,11 @@ pub(super) struct EntryLease<'a> {
 }
 
 impl<'a> EntryLease<'a> {
-    pub fn new(
+    pub fn new<D, P>(
         key: &'a mut KeyBacklog,
         entry: &'a PlacedEntry,
         state: BacklogState,
-        stop: &CancellationToken,
-        telemetry: &'a Telemetry,
+        work: &'a Processor<D, P>,
     ) -> Self {
         let granted = key
             .lease_age()
@@ -54,8 +53,8 @@ impl<'a> EntryLease<'a> {
             key: Mutex::new((key, granted)),
             entry,
             state,
-            over: stop.child_token(),
-            telemetry,
+            over: work.stop.child_token(),
+            telemetry: &work.telemetry,
             must_yield: &|| false,
         }
     }
@@ -149,36 +148,26 @@ impl WorkLease for EntryLease<'_> {
 
 #[cfg(test)]
 mod tests {
-    use hookgate_delivery::parking::Parking as _;
-    use hookgate_delivery::parking::backlog::Backlog;
     use hookgate_delivery::parking::backlog::key::{AddReason, NewEntry};
     use hookgate_delivery::parking::backlog::record::{BacklogId, EntryRoute};
     use hookgate_delivery::testing::sample;
-    use hookgate_parking::file::FileParking;
 
     use super::*;
+    use crate::routing::Declaration;
+    use crate::work::testing::processor;
 
     #[tokio::test(start_paused = true)]
     async fn a_lease_that_is_old_when_the_attempt_begins_is_renewed_before_it_expires() {
-        let directory = tempfile::tempdir().unwrap();
-        let backlog = Backlog::new(
-            FileParking::open(directory.path())
-                .unwrap()
-                .backlog()
-                .unwrap()
-                .0,
-        );
-        let (mut key, event) = (
-            backlog.key(BacklogId::new("a", "app"), None),
-            sample("a", "a0", 0),
-        );
+        let (work, _directory) = processor(Declaration::default());
+        let backlog = &work.backlog.as_ref().unwrap().backlog;
+        let mut key = backlog.key(BacklogId::new("a", "app"), None);
+        let event = sample("a", "a0", 0);
         let mut new = NewEntry::sample(event, 0, EntryRoute::default(), AddReason::InAttempt);
         key.add(&mut new, None).await.unwrap();
         let entry = key.first().await.unwrap().unwrap();
         sleep(lease_duration() / 10 * 9).await;
 
-        let (stop, telemetry) = (CancellationToken::new(), Telemetry::default());
-        let lease = EntryLease::new(&mut key, &entry, BacklogState::Waiting, &stop, &telemetry);
+        let lease = EntryLease::new(&mut key, &entry, BacklogState::Waiting, &work);
         lease.during(sleep(lease_duration() / 5)).await;
         assert!(key.lease_age().unwrap() < lease_duration() / 2);
     }

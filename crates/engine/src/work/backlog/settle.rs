@@ -55,11 +55,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
     /// Logs a failure and waits. Returns the error if the worker stops.
     async fn back_off(&self, id: &BacklogId, error: ParkingError) -> Result<(), ParkingError> {
         self.log_failure(id, &error);
-        self.work
-            .stop
-            .run_until_cancelled(sleep(REST))
-            .await
-            .ok_or(error)
+        self.work.sleep(REST).await.ok_or(error)
     }
 
     /// Stores an entry's result, retrying until the worker stops. Returns the next entry if the lease was kept for it.

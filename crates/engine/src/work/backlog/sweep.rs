@@ -54,7 +54,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                 );
             }
             plan.unfinished = self.visit_all(plan.unfinished).await;
-            self.work.stop.run_until_cancelled(sleep(INTERVAL)).await;
+            self.work.sleep(INTERVAL).await;
             // An entry from the future reveals a step of another machine's clock.
             let snapshot = self.runtime.backlog.snapshot.load();
             let oldest = snapshot.sizes.values().filter_map(|size| size.oldest);

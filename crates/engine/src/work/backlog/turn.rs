@@ -242,8 +242,7 @@ impl<D: Deliver, P: Parking> EntryTurn<'_, D, P> {
         if route.pending_filters.is_none() || routing.is_consistent(route, received, name) {
             return Ok(FILTERED);
         }
-        let cache = InputCache::default();
-        let routed = routing.filter(received, (!entry.entry.event.is_large()).then_some(&cache));
+        let routed = routing.filter_once(received, &entry.entry.event);
         let routed = routed.unwrap_or_default();
         let mut successors = without(&routed.selected, &record.served(route));
         successors

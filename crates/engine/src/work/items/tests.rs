@@ -20,15 +20,19 @@ use crate::reshape::script::Script;
 use crate::routing::Declaration;
 use crate::work::WorkOutcome;
 use crate::work::attempts::{Origin, Selection};
-use crate::work::parked::park;
 use crate::work::pipeline::record_acknowledgement;
 use crate::work::testing::{TestProcessor, paced_routing, processor, routing};
 
-struct ThreeItems;
+/// A transform whose items have these bodies.
+struct Bodies(Vec<&'static str>);
 
-impl Program for ThreeItems {
+impl Program for Bodies {
     fn run(&self, _: &Input) -> Result<Vec<Item>, ProgramError> {
-        Ok(vec![Item::default(), Item::default(), Item::default()])
+        let items = self.0.iter().map(|body| Item {
+            body: body.as_bytes().to_vec(),
+            ..Item::default()
+        });
+        Ok(items.collect())
     }
 
     fn run_briefly(&self, input: &Input) -> Option<Vec<Item>> {
@@ -37,12 +41,12 @@ impl Program for ThreeItems {
 }
 
 fn splitting() -> Declaration {
-    transforming(Arc::new(ThreeItems))
+    batch(&[""; 3])
 }
 
-fn transforming(program: Arc<dyn Program>) -> Declaration {
+fn batch(bodies: &[&'static str]) -> Declaration {
     let transform = Some(Script {
-        program,
+        program: Arc::new(Bodies(bodies.to_vec())),
         ..Script::invalid_filter()
     });
     Declaration {
@@ -153,20 +157,7 @@ async fn removing_a_half_sent_batch_deletes_its_progress() {
     for what in [CommandKind::Skip, CommandKind::Drop] {
         let (work, _directory) = processor(splitting());
         attempt(&work, |sent| sent == 0).await;
-        let failed = FailureRecord {
-            destination: "app".into(),
-            error: "rejected".into(),
-            ..FailureRecord::default()
-        };
-        park(
-            &*work.parking,
-            &work.telemetry,
-            &event(),
-            failed,
-            Vec::new(),
-        )
-        .await
-        .unwrap();
+        skip::park_for_all(&work, "rejected").await;
         assert!(has_progress(&work).await);
         let command = Command {
             what,
@@ -194,24 +185,8 @@ async fn a_hold_interrupts_a_batch_and_the_first_item_of_a_probe_ends_the_hold()
     assert_eq!(sent, ["e_1", "e_2"]);
 }
 
-/// A transform with this number of items.
-struct ItemCount(usize);
-
-impl Program for ItemCount {
-    fn run(&self, _: &Input) -> Result<Vec<Item>, ProgramError> {
-        Ok((0..self.0).map(|_| Item::default()).collect())
-    }
-
-    fn run_briefly(&self, input: &Input) -> Option<Vec<Item>> {
-        self.run(input).ok()
-    }
-}
-
 fn one_per_second(items: usize) -> Arc<crate::routing::Routing<crate::work::testing::Recorder>> {
-    paced_routing(
-        transforming(Arc::new(ItemCount(items))),
-        Some(Pace::new(32, 1)),
-    )
+    paced_routing(batch(&vec![""; items]), Some(Pace::new(32, 1)))
 }
 
 #[tokio::test(start_paused = true)]

@@ -13,7 +13,6 @@ use hookgate_interfaces::reserved::ReservedKey;
 use hookgate_message::{Received, tenant_version};
 use tokio::time::sleep;
 
-use crate::reshape::input::InputCache;
 use crate::routing::Routing;
 use crate::routing::changes::without;
 use crate::routing::tenant::TenantMode;
@@ -40,10 +39,9 @@ struct RouteComparison {
 impl RouteComparison {
     fn new<D: Deliver>(routing: &Routing<D>, event: &Event, recorded: &[String]) -> Self {
         let message = event.whole();
-        let cache = InputCache::default();
         let routed = Received::read_unresolved(&message)
             .ok()
-            .and_then(|received| routing.filter(&received, (!event.is_large()).then_some(&cache)))
+            .and_then(|received| routing.filter_once(&received, event))
             .unwrap_or_default();
         let matched = [&routed.selected[..], &routed.excluded].concat();
         let mut unmatched = recorded.to_vec();

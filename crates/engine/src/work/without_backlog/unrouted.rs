@@ -11,7 +11,6 @@ use hookgate_delivery::parking::view::ParkedView;
 use hookgate_delivery::parking::{ParkedEvent, Parking, ParkingError};
 use hookgate_message::Received;
 
-use crate::reshape::input::InputCache;
 use crate::routing::Routing;
 use crate::routing::changes::without;
 use crate::routing::tenant::is_held;
@@ -71,11 +70,9 @@ pub(crate) fn still_owed<D: Deliver, P: Parking>(
     }
     let routing = work.routing.load();
     let message = parked.event.whole();
-    let cache = InputCache::default();
     if rate.per_second != AUTOMATIC_RATE
         && let Ok(received) = Received::read_unresolved(&message)
-        && let Some(routed) =
-            routing.filter(&received, (!parked.event.is_large()).then_some(&cache))
+        && let Some(routed) = routing.filter_once(&received, &parked.event)
     {
         let known = [&owed[..], &routed.undecided].concat();
         let is_replaced = !without(&without(&routed.selected, &known), done).is_empty();

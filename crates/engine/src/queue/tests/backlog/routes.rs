@@ -5,10 +5,11 @@ mod without_backlog;
 
 use super::*;
 
-/// Returns routes that send every event to the destinations in `names`, which are separated by `+`.
+/// Returns routes that send every event to the destinations in `names`, which are separated by `+`. Without names, they
+/// drop it.
 fn all_to(names: &str) -> Vec<Route> {
     vec![Route {
-        to: names.split('+').map(str::to_owned).collect(),
+        to: names.split_terminator('+').map(str::to_owned).collect(),
         ..Route::all_to("")
     }]
 }
@@ -128,11 +129,7 @@ async fn a_healthy_destination_gets_no_duplicates_when_another_is_replaced_twice
 #[tokio::test(start_paused = true)]
 async fn an_entry_is_kept_while_its_message_has_not_reached_the_remaining_destination() {
     let fleet = Fleet::new([("a", ms(1)), ("b", ms(800))]);
-    let later = Failure::Transient {
-        reason: "later".into(),
-        after: Some(seconds(1)),
-    };
-    fleet.destinations["a"].fail("e0", later, u32::MAX);
+    fleet.destinations["a"].fail("e0", retry_after(1), u32::MAX);
     fleet.fail("b", &["e1"]);
     fleet
         .during(async |work| {
@@ -156,11 +153,7 @@ async fn an_entry_moves_to_a_destination_that_its_interrupted_dispatch_never_rea
     // The worker restarts with the first routes, and reloads the others 5 s later.
     for [first, second] in [["a", "b"], ["b", "b"]] {
         let mut fleet = Fleet::new([("a", ms(1)), ("b", ms(800))]);
-        let later = Failure::Transient {
-            reason: "later".into(),
-            after: Some(seconds(2)),
-        };
-        fleet.destinations["a"].fail("e0", later, u32::MAX);
+        fleet.destinations["a"].fail("e0", retry_after(2), u32::MAX);
         fleet.fail("b", &["e1"]);
         fleet.send("a", "e", "e0");
         fleet.send("a+b", "e", "e1");
@@ -239,13 +232,7 @@ async fn a_route_that_is_deleted_during_a_retry_drops_nothing() {
             sleep(seconds(10)).await;
             asked(&*fleet.rig.parking, CommandKind::Retry, None).await;
             sleep(seconds(2)).await;
-            fleet.reload(
-                work,
-                vec![Route {
-                    to: Vec::new(),
-                    ..Route::all_to("")
-                }],
-            );
+            fleet.reload(work, all_to(""));
             sleep(seconds(10)).await;
             fleet.reload(work, all_to("a"));
             sleep(seconds(10)).await;
@@ -361,11 +348,7 @@ async fn a_new_event_does_not_overtake_a_moving_one_that_is_not_the_last_in_its_
 #[tokio::test(start_paused = true)]
 async fn an_entry_moves_to_a_destination_that_its_dead_letter_never_reached() {
     let mut fleet = Fleet::new([("a", ms(1)), ("b", ms(800))]);
-    let later = Failure::Transient {
-        reason: "later".into(),
-        after: Some(seconds(2)),
-    };
-    fleet.destinations["a"].fail("e0", later, u32::MAX);
+    fleet.destinations["a"].fail("e0", retry_after(2), u32::MAX);
     fleet.fail("b", &["e1"]);
     fleet.send("a", "e", "e0");
     fleet.send("a+b", "e", "e1");

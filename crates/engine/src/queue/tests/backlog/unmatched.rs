@@ -1,9 +1,6 @@
 //! Tests which events `unmatched = "skip"` leaves alone. All events have the type `hmac.paid`.
 
 use super::*;
-use crate::routing::ActiveDestinations;
-use crate::routing::route::RouteIndex;
-use crate::routing::tenant::{TenantMode, TenantRouting};
 
 fn only(kind: &str) -> Vec<Route> {
     vec![Route {
@@ -103,12 +100,7 @@ async fn without_the_control_store_only_the_settings_of_an_events_arrival_can_sk
                 work.routing
                     .refresh
                     .get_or_init(|| Box::new(|_| Box::pin(async { false })));
-                let tenant = TenantRouting::new(
-                    version,
-                    TenantMode::Deliver,
-                    ActiveDestinations::default(),
-                    RouteIndex::default(),
-                );
+                let tenant = empty_tenant(version, TenantMode::Deliver);
                 work.replace_tenant("acme", Some(tenant));
             }
             fleet
@@ -137,12 +129,7 @@ fn a_deleted_tenant_does_not_hide_the_setting_of_the_files_tenant_with_its_name(
         .entry("acme".into())
         .or_default()
         .unmatched = Some(Unmatched::Park);
-    let deleted = TenantRouting::new(
-        1,
-        TenantMode::Discard,
-        ActiveDestinations::default(),
-        RouteIndex::default(),
-    );
+    let deleted = empty_tenant(1, TenantMode::Discard);
     let routing = Routing::<Effects>::new([].into(), BTreeMap::new(), index, Backoff::default())
         .with_tenant("acme", Some(deleted));
     let skips = ["acme", "other"].map(|tenant| routing.skips(tenant, "orders", "hmac.paid"));

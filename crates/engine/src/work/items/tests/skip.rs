@@ -9,28 +9,9 @@ use hookgate_delivery::parking::backlog::route_check::RouteCheck;
 use hookgate_delivery::parking::command::{DetailedReport, RelatedStores, SkipUnit};
 
 use super::*;
+use crate::work::parked::park;
 
 const BAD: &str = "reject: 422";
-
-struct Bodies(Vec<&'static str>);
-
-impl Program for Bodies {
-    fn run(&self, _: &Input) -> Result<Vec<Item>, ProgramError> {
-        let items = self.0.iter().map(|body| Item {
-            body: body.as_bytes().to_vec(),
-            ..Item::default()
-        });
-        Ok(items.collect())
-    }
-
-    fn run_briefly(&self, input: &Input) -> Option<Vec<Item>> {
-        self.run(input).ok()
-    }
-}
-
-fn batch(bodies: &[&'static str]) -> Declaration {
-    transforming(Arc::new(Bodies(bodies.to_vec())))
-}
 
 fn failure(destination: &str, error: &str) -> FailureRecord {
     FailureRecord {
@@ -40,7 +21,7 @@ fn failure(destination: &str, error: &str) -> FailureRecord {
     }
 }
 
-async fn park_for_all(work: &TestProcessor, error: &str) {
+pub(super) async fn park_for_all(work: &TestProcessor, error: &str) {
     let failed = failure("app", error);
     if let Some(mut parked) = work.parking.events("a", None, 1).await.unwrap().pop() {
         parked.failed = Some(failed);

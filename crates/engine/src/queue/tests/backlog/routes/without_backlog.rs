@@ -1,21 +1,13 @@
 //! Tests routes that are deleted while an event waits in a worker without a backlog.
 
 use super::*;
-use crate::routing::ActiveDestinations;
-use crate::routing::route::RouteIndex;
-use crate::routing::tenant::{TenantMode, TenantRouting};
 use crate::work::without_backlog::unrouted::{ParkingCauses, resume_unrouted};
 
 fn set_mode(work: &Processor<Effects, FileParking>, mode: TenantMode) {
     work.routing
         .refresh
         .get_or_init(|| Box::new(|_| Box::pin(async { true })));
-    let tenant = TenantRouting::new(
-        1,
-        mode,
-        ActiveDestinations::default(),
-        RouteIndex::default(),
-    );
+    let tenant = empty_tenant(1, mode);
     work.replace_tenant("a+b", Some(tenant));
 }
 
@@ -65,13 +57,7 @@ async fn outcome(steps: &str) -> ([String; 3], u64) {
                         }
                         "fail" => fleet.fail("c", &["e0"]),
                         "none" => fleet.reload(work, Vec::new()),
-                        "drop" => fleet.reload(
-                            work,
-                            vec![Route {
-                                to: Vec::new(),
-                                ..Route::all_to("")
-                            }],
-                        ),
+                        "drop" => fleet.reload(work, all_to("")),
                         names => fleet.reload(work, all_to(names)),
                     }
                     if is_last {
