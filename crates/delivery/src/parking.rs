@@ -13,6 +13,7 @@
 //! concern only keys that are parked for all destinations.
 
 pub mod backlog;
+pub mod built_in;
 mod change;
 pub mod checksum;
 pub mod command;

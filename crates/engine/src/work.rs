@@ -10,7 +10,7 @@
 //! | `pipeline` | The steps of an event from the queue. Start here |
 //! | [`backlog`], `without_backlog` | The two modes of delivery |
 //! | `attempts`, [`items`] | The attempts at one destination, and the requests of one attempt |
-//! | `parked` | Keys that are parked for all destinations, and their retries |
+//! | `parked`, `unpark` | Keys that are parked for all destinations, and their retries |
 //! | [`live_routing`], `store`, [`large`] | Access to the routing, the parking store and the payload store |
 
 mod attempts;
@@ -25,6 +25,7 @@ pub(crate) mod report;
 mod store;
 #[cfg(test)]
 pub(crate) mod testing;
+pub(crate) mod unpark;
 pub(crate) mod without_backlog;
 
 use std::collections::BTreeMap;

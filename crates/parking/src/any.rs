@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use hookgate_delivery::parking::ParkingError;
 use hookgate_delivery::parking::backlog::store::BacklogStore;
-use hookgate_delivery::parking::store::BuiltInStore;
+use hookgate_delivery::parking::built_in::BuiltInStore;
 use hookgate_net::proxy::Proxy;
 use hookgate_postgres::DatabaseSettings;
 

@@ -31,7 +31,6 @@ use aws_sdk_dynamodb::types::builders::TransactWriteItemBuilder;
 use aws_sdk_dynamodb::types::{AttributeValue, Delete, TransactWriteItem};
 use hookgate_delivery::event::Event;
 use hookgate_delivery::failpoint;
-use hookgate_delivery::parking::backlog::store::BacklogStore as _;
 use hookgate_delivery::parking::command::{Audit, Change, Step};
 use hookgate_delivery::parking::store::ParkedStore;
 use hookgate_delivery::parking::{

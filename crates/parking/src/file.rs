@@ -23,7 +23,6 @@ use backlog_tables::BacklogTables;
 use database::ParkingFile;
 use hookgate_delivery::event::Event;
 use hookgate_delivery::failpoint;
-use hookgate_delivery::parking::backlog::store::BacklogStore as _;
 use hookgate_delivery::parking::command::{Audit, Change};
 use hookgate_delivery::parking::damaged::parked_or_placeholder;
 use hookgate_delivery::parking::store::ParkedStore;

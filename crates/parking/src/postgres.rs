@@ -13,7 +13,6 @@ use std::sync::atomic::AtomicBool;
 use async_trait::async_trait;
 use hookgate_delivery::event::Event;
 use hookgate_delivery::failpoint;
-use hookgate_delivery::parking::backlog::store::BacklogStore as _;
 use hookgate_delivery::parking::command::{Audit, Change};
 use hookgate_delivery::parking::damaged::parked_or_placeholder;
 use hookgate_delivery::parking::store::ParkedStore;

@@ -24,8 +24,8 @@ use tokio_util::sync::CancellationToken;
 use super::Engine;
 use crate::telemetry::Telemetry;
 use crate::work::backlog::scheduler::DrainReason;
-use crate::work::parked::retry::ParkedRetry;
 use crate::work::rate::RateSchedule;
+use crate::work::unpark::ParkedRetry;
 use crate::work::without_backlog::unrouted::{ParkingCauses, resume_unrouted};
 use crate::work::{WorkError, WorkLease};
 

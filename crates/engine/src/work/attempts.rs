@@ -1,10 +1,12 @@
 //! Attempts to deliver one event to one destination, until it succeeds or must be parked.
 
+mod age_record;
 mod single;
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use age_record::AgeRecord;
 use hookgate_delivery::backoff::CONFLICTS;
 use hookgate_delivery::destination::{Deliver, Destination};
 use hookgate_delivery::outcome::Failure;
@@ -16,7 +18,6 @@ use hookgate_message::{Message, Received, tenant_version};
 use tokio::time::{Instant, sleep};
 
 use super::report::unattempted_at;
-use super::without_backlog::age_record::AgeRecord;
 use super::{LOG_TARGET, Processor, Waiting, WorkLease};
 use crate::reshape::input::InputCache;
 use crate::reshape::script::{Script, digest_of};

@@ -5,8 +5,6 @@
 //! immediately instead, and its parked events are sorted by the provider's sequence number. When a new event sorts
 //! first, the key is retried automatically.
 
-pub(crate) mod retry;
-
 use hookgate_delivery::clock::wall_ms;
 use hookgate_delivery::destination::Deliver;
 use hookgate_delivery::event::Event;
@@ -126,7 +124,7 @@ impl<D: Deliver, P: Parking, H: WorkLease> KeyParker<'_, D, P, H> {
 
     /// Marks the key of a sequence-guarded event for retry, if the key's first event has not failed and satisfies
     /// `is_new`.
-    async fn resume(
+    pub async fn resume(
         &self,
         guarded: &Event,
         is_new: impl Fn(&Event) -> bool,

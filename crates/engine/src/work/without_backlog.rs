@@ -1,9 +1,8 @@
 //! Delivery without a backlog: routes one event, and delivers it to each of its destinations in turn.
 //!
 //! This mode serves custom parking stores, stores whose backlog is off, and retries of events that have lost a route in it.
-//! The submodules store the state that a backlog would keep with the event's entries.
+//! The submodules record which destinations are owed the event, as entries do in a backlog.
 
-pub(super) mod age_record;
 pub(crate) mod owed_record;
 pub(crate) mod unrouted;
 

@@ -15,7 +15,7 @@ use hookgate_delivery::parking::backlog::store::{
     BacklogStore, BacklogWrite, KeyLookup, StoreOverview, placed,
 };
 use hookgate_delivery::parking::store::ParkedStore as _;
-use hookgate_delivery::parking::{KEYS_PAGE, Parking as _, ParkingError};
+use hookgate_delivery::parking::{KEYS_PAGE, ParkingError};
 
 use super::backlog_items::{
     SEPARATOR, SHARDS, WriteItems, entry_part_at, entry_prefix, parked_sort_key, shard,
@@ -290,7 +290,7 @@ impl BacklogStore for DynamoParking {
                     .or_default()
                     .push((index, write)),
                 None => {
-                    progress.push(async move { (index, self.write_progress_only(write).await) })
+                    progress.push(async move { (index, self.write_progress_only(write).await) });
                 }
             }
         }

@@ -9,7 +9,7 @@ use hookgate_delivery::parking::damaged::parked_or_placeholder;
 use hookgate_delivery::parking::{
     FINISHED, Key, KeyState, NEXT_PLACE, ParkedEvent, ParkingError, checksum,
 };
-use redb::{Table, TableDefinition, WriteTransaction};
+use redb::{ReadableTable as _, Table, TableDefinition, WriteTransaction};
 use serde::de::DeserializeOwned;
 
 /// Parked events as JSON, indexed by ordering key and sequence number.

@@ -17,7 +17,7 @@ use hookgate_delivery::program;
 use hookgate_postgres::session::{Parameter, Session};
 use tokio_postgres::Row;
 
-use super::{PostgresParking, key, number};
+use super::{PostgresParking, number};
 
 pub(super) const TABLES: [&str; 4] = [
     "backlog_keys",

@@ -8,7 +8,6 @@ use hookgate_delivery::parking::backlog::key::{
     AddReason, KeyBacklog, LeaseResult, MAX_INTERRUPTIONS, NewEntry, Release, RemovalReason,
 };
 use hookgate_delivery::parking::backlog::record::{BacklogState, EntryRoute, PlacedEntry};
-use hookgate_delivery::parking::backlog::route_check::RouteCheck;
 use hookgate_delivery::parking::backlog::settings::BacklogSettings;
 use hookgate_delivery::parking::command::RelatedStores;
 

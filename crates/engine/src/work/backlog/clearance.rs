@@ -12,7 +12,6 @@ use hookgate_delivery::parking::backlog::record::{
 };
 use hookgate_delivery::parking::command::Change;
 use hookgate_delivery::parking::{Parking, ParkingError};
-use tokio::time::sleep;
 
 use super::BacklogWorker;
 use super::route_rules::RouteRules;

@@ -11,7 +11,7 @@ use hookgate_delivery::parking::backlog::record::{
     BacklogId, BacklogState, KeyRecord, PlacedEntry,
 };
 use hookgate_delivery::parking::{Parking, ParkingError};
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::BacklogWorker;

@@ -13,7 +13,6 @@ use hookgate_delivery::parking::{Parking, ParkingError};
 use hookgate_interfaces::history::StepKind;
 use hookgate_interfaces::reserved::ReservedKey;
 use hookgate_message::Received;
-use tokio::time::sleep;
 
 use super::BacklogWorker;
 use crate::work::LOG_TARGET;

@@ -10,7 +10,7 @@ use hookgate_delivery::clock::{milliseconds, wall_ms};
 use hookgate_delivery::destination::Deliver;
 use hookgate_delivery::parking::backlog::record::{BacklogId, MAX_CLOCK_SKEW};
 use hookgate_delivery::parking::{KEYS_PAGE, Parking, ParkingError};
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::BacklogWorker;
 use super::route_rules::RouteRules;

@@ -4,8 +4,7 @@ use hookgate_delivery::parking::KeyState;
 use hookgate_delivery::parking::backlog::Backlog;
 use hookgate_delivery::parking::backlog::key::{AddReason, NewEntry};
 use hookgate_delivery::parking::backlog::parked::ParkedScope;
-use hookgate_delivery::parking::backlog::record::{BacklogEntry, BacklogId, EntryRoute};
-use hookgate_delivery::parking::backlog::route_check::RouteCheck;
+use hookgate_delivery::parking::backlog::record::{BacklogId, EntryRoute};
 use hookgate_delivery::parking::command::{DetailedReport, RelatedStores, SkipUnit};
 
 use super::*;

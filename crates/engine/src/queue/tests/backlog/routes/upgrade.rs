@@ -3,7 +3,7 @@
 use hookgate_delivery::parking::backlog::Backlog;
 use hookgate_delivery::parking::backlog::key::{AddReason, NewEntry};
 use hookgate_delivery::parking::backlog::record::{
-    BEHIND_HANDOVER, BacklogEntry, BacklogId, BacklogState, KeyRecord,
+    BEHIND_HANDOVER, BacklogId, BacklogState, KeyRecord,
 };
 use hookgate_delivery::parking::backlog::route_check::RouteCheck;
 use hookgate_delivery::parking::backlog::store::{BacklogWrite, KeyChange};

@@ -26,7 +26,7 @@ struct StoredAge {
 }
 
 /// The stored age of one event at one destination.
-pub(crate) struct AgeRecord<'a, P> {
+pub(super) struct AgeRecord<'a, P> {
     parking: &'a P,
     telemetry: &'a Telemetry,
     event: &'a Received<'a>,

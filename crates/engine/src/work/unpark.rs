@@ -14,17 +14,17 @@ use hookgate_delivery::parking::damaged::DAMAGED;
 use hookgate_delivery::parking::{FailureRecord, ParkedEvent, Parking, is_finished};
 use hookgate_interfaces::payloads::PayloadError;
 
-use super::KeyParker;
+use super::attempts::Origin;
+use super::backlog::dispatch::DispatchMode;
+use super::live_routing::{has_been_held, source_of};
+use super::parked::KeyParker;
+use super::pipeline::Delivery;
+use super::report::{report_failed_again, skip_unmatched, unattempted};
+use super::without_backlog::unrouted::still_owed;
+use super::without_backlog::{DeliveryResult, SerialDelivery};
+use super::{Processor, WorkError, WorkLease};
 use crate::routing::changes::without;
 use crate::routing::tenant::TenantMode;
-use crate::work::attempts::Origin;
-use crate::work::backlog::dispatch::DispatchMode;
-use crate::work::live_routing::{has_been_held, source_of};
-use crate::work::pipeline::Delivery;
-use crate::work::report::{report_failed_again, skip_unmatched, unattempted};
-use crate::work::without_backlog::unrouted::still_owed;
-use crate::work::without_backlog::{DeliveryResult, SerialDelivery};
-use crate::work::{Processor, WorkError, WorkLease};
 
 pub(crate) struct ParkedRetry<'a, D, P, H> {
     pub work: &'a Arc<Processor<D, P>>,
