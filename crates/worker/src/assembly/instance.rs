@@ -2,9 +2,8 @@
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use arc_swap::ArcSwap;
 use hookgate_delivery::broker::Broker;
 use hookgate_delivery::destination::Deliver;
 use hookgate_delivery::parking::ParkingError;
@@ -14,7 +13,6 @@ use hookgate_engine::pending_reload::PendingReload;
 use hookgate_engine::queue::Engine;
 use hookgate_engine::telemetry::Telemetry;
 use hookgate_engine::work::Processor;
-use hookgate_engine::work::backlog::BacklogRuntime;
 use hookgate_engine::work::large::LargeBodies;
 use hookgate_history::{Recorder, RecorderMetrics};
 use hookgate_parking::any::{AnyParking, ParkingSettings};
@@ -22,7 +20,6 @@ use hookgate_parking::file::layout::ADMIN_FILE;
 use hookgate_payloads::PayloadStore;
 use hookgate_process::clock::SystemClock;
 use hookgate_worker_aws::queue_limits;
-use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
@@ -66,20 +63,17 @@ impl<D: Deliver> WorkerInstance<D> {
         let payloads = plan
             .payloads
             .map(|location| PayloadStore::new(location, telemetry.payload_errors.clone()));
-        let work = Processor {
-            large: payloads.clone().map(|store| {
-                LargeBodies::new(store, parking.backlog_store(), plan.limits.max_bytes)
-            }),
-            backlog: BacklogRuntime::of(&parking, &plan.limits),
-            sent_batches: hookgate_engine::work::items::SentBatches::default(),
-            parking: Arc::new(parking),
-            routing: ArcSwap::from_pointee(plan.routing),
-            reloaded: Notify::new(),
-            refresh: OnceLock::new(),
-            pending_reload: OnceLock::new(),
-            telemetry: Arc::new(telemetry),
+        let mut work = Processor::with_routing(
+            plan.routing,
+            Arc::new(parking),
+            Arc::new(telemetry),
             stop,
-        };
+            &plan.limits,
+        );
+        if let Some(store) = payloads.clone() {
+            let parking = work.parking.backlog_store();
+            work.large = LargeBodies::new(store, parking, plan.limits.max_bytes);
+        }
         Ok(Self {
             work: Arc::new(work),
             history,
@@ -92,7 +86,10 @@ impl<D: Deliver> WorkerInstance<D> {
 
     /// Makes events without a route wait for a pending reload.
     pub fn follow_file(&self, pending: &Arc<PendingReload>) {
-        self.work.pending_reload.get_or_init(|| Arc::clone(pending));
+        self.work
+            .routing
+            .pending_reload
+            .get_or_init(|| Arc::clone(pending));
     }
 
     /// Returns the limits on in-flight messages.
@@ -141,8 +138,8 @@ impl<D: Deliver> WorkerInstance<D> {
         background.spawn(Arc::clone(&engine).prune(others.clone()));
         let store = self.work.parking.backlog_store();
         background.spawn(async move { store.reclaim_space().await });
-        if let Some(large) = &self.work.large {
-            background.spawn(Arc::clone(&large.kept).clean_up());
+        if let Some(kept) = self.work.kept_bodies() {
+            background.spawn(kept.clean_up());
         }
         if let Some(store) = &self.payloads {
             background.spawn(self.history().clone().copy_large_bodies(Arc::clone(store)));

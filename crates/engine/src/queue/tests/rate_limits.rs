@@ -198,7 +198,7 @@ async fn a_limit_counts_for_a_retried_key_so_that_the_retry_ends() {
         let store = &*worker.rig.parking;
         let event = sample("a", "a0", 0);
         let failed = parking::FailureRecord::default();
-        crate::work::park(store, &worker.work.telemetry, &event, failed, Vec::new())
+        crate::work::parked::park(store, &worker.work.telemetry, &event, failed, Vec::new())
             .await
             .unwrap();
         worker.limit("");
@@ -265,10 +265,6 @@ async fn an_event_that_is_limited_for_its_maximum_age_is_given_up() {
             worker.limit("");
             sleep(seconds(10)).await;
         }
-        let metrics = worker.work.telemetry.encode();
-        assert!(
-            metrics.contains("expired_total{destination=\"app\"} 1"),
-            "{metrics}"
-        );
+        assert_metric(&worker.work, "expired_total{destination=\"app\"} 1");
     }
 }

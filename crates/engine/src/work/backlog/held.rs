@@ -7,14 +7,14 @@ use hookgate_delivery::parking::backlog::key::{Release, RemovalReason};
 use hookgate_delivery::parking::backlog::record::{BacklogEntry, BacklogId, KeyRecord};
 use hookgate_delivery::parking::unrouted::NO_ROUTE;
 use hookgate_delivery::parking::{Parking, ParkingError};
+use hookgate_interfaces::reserved::ReservedKey;
 use hookgate_message::Received;
 
 use super::BacklogWorker;
-use super::entry::{RoutedEvent, held_progress_key, inherited_reason};
+use super::entry::{RoutedEvent, inherited_reason};
 use super::settle::EntryResult;
-use crate::reshape::input::InputCache;
 use crate::routing::changes::without;
-use crate::work::delivery::unattempted_at;
+use crate::work::report::unattempted_at;
 
 impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
     /// Adds a held event to the backlogs of its destinations. The caller has the lease on `record`.
@@ -25,9 +25,8 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         received: &Received<'_>,
     ) -> Result<EntryResult, ParkingError> {
         let routing = &*self.work.routing.load_full();
-        let cache = InputCache::default();
-        let routed = routing.filter(received, (!event.is_large()).then_some(&cache));
-        let progress = held_progress_key(event);
+        let routed = routing.filter_once(received, event);
+        let progress = ReservedKey::HeldProgress(&event.sequence, event.known_by()).encode();
         let mut done = self.work.parking.done(&progress).await?;
         done.extend(
             without(&record.served(route), &done)
@@ -35,14 +34,14 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                 .map(str::to_owned),
         );
         let Some(routed) = &routed else {
-            if self.work.skips(event, &done) {
+            if self.work.routing.skips(event, &done) {
                 return Ok(EntryResult::Removed(RemovalReason::Unmatched));
             }
             let failed = unattempted_at(&record.id.destination, NO_ROUTE.into());
             return Ok(EntryResult::Kept(Release::Parked(failed)));
         };
         for name in without(&routed.selected, &done) {
-            let Ok(kept) = self.work.keep(event).await else {
+            let Ok(kept) = self.work.large.keep(event).await else {
                 return Ok(EntryResult::Kept(Release::Later(REST, None)));
             };
             let mut key = self

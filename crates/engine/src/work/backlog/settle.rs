@@ -11,13 +11,13 @@ use hookgate_delivery::parking::backlog::record::{
 use hookgate_delivery::parking::items::{forget_items, log_deletion};
 use hookgate_delivery::parking::{Parking, ParkingError};
 use hookgate_interfaces::history::StepKind;
+use hookgate_interfaces::reserved::ReservedKey;
 use hookgate_message::Received;
-use tokio::time::sleep;
 
 use super::BacklogWorker;
-use super::entry::held_progress_key;
+use crate::work::LOG_TARGET;
 use crate::work::attempts::{AttemptResult, Undelivered};
-use crate::work::{LOG_TARGET, report_failed_again, report_parked};
+use crate::work::report::{report_failed_again, report_parked};
 
 /// The result of an entry's turn.
 pub(super) enum EntryResult {
@@ -54,11 +54,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
     /// Logs a failure and waits. Returns the error if the worker stops.
     async fn back_off(&self, id: &BacklogId, error: ParkingError) -> Result<(), ParkingError> {
         self.log_failure(id, &error);
-        self.work
-            .stop
-            .run_until_cancelled(sleep(REST))
-            .await
-            .ok_or(error)
+        self.work.sleep(REST).await.ok_or(error)
     }
 
     /// Stores an entry's result, retrying until the worker stops. Returns the next entry if the lease was kept for it.
@@ -108,7 +104,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         while let Err(error) = key.release(&entry.position, &release).await {
             self.back_off(key.id(), error).await?;
         }
-        self.work.parking_succeeded();
+        self.work.store().record_success();
         let event = &entry.entry.event;
         let telemetry = &self.work.telemetry;
         let is_parked = key.state() == Some(BacklogState::Parked);
@@ -189,18 +185,16 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                 Err(error) => self.back_off(key.id(), error).await?,
             }
         };
-        work.parking_succeeded();
+        work.store().record_success();
 
         let name = &*key.id().destination;
-        work.delete_kept(event, Some((name, &entry.position))).await;
-        work.finish_items(event, name).await;
+        work.large
+            .delete_kept(event, Some((name, &entry.position)))
+            .await;
+        work.items().finish(event, name).await;
         if may_be_partial && is_held {
-            log_deletion(
-                self.runtime
-                    .backlog
-                    .progress(&held_progress_key(event), &[])
-                    .await,
-            );
+            let progress = ReservedKey::HeldProgress(&event.sequence, event.known_by()).encode();
+            log_deletion(self.runtime.backlog.progress(&progress, &[]).await);
         } else if may_be_partial {
             Box::pin(forget_items(&*work.parking, name, event.known_by())).await;
         }

@@ -10,7 +10,7 @@ use hookgate_delivery::clock::{milliseconds, wall_ms};
 use hookgate_delivery::destination::Deliver;
 use hookgate_delivery::parking::backlog::record::{BacklogId, MAX_CLOCK_SKEW};
 use hookgate_delivery::parking::{KEYS_PAGE, Parking, ParkingError};
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::BacklogWorker;
 use super::route_rules::RouteRules;
@@ -54,7 +54,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                 );
             }
             plan.unfinished = self.visit_all(plan.unfinished).await;
-            self.work.stop.run_until_cancelled(sleep(INTERVAL)).await;
+            self.work.sleep(INTERVAL).await;
             // An entry from the future reveals a step of another machine's clock.
             let snapshot = self.runtime.backlog.snapshot.load();
             let oldest = snapshot.sizes.values().filter_map(|size| size.oldest);
@@ -144,7 +144,12 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         let Some(first) = key.first().await? else {
             return Ok(true);
         };
-        if self.work.tenant_mode(&first.entry.event, Some(name)).await != Some(TenantMode::Deliver)
+        if self
+            .work
+            .routing
+            .tenant_mode(&first.entry.event, Some(name))
+            .await
+            != Some(TenantMode::Deliver)
         {
             return Ok(true);
         }

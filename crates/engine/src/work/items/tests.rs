@@ -18,15 +18,21 @@ use super::*;
 use crate::reshape::Reshaper;
 use crate::reshape::script::Script;
 use crate::routing::Declaration;
+use crate::work::WorkOutcome;
 use crate::work::attempts::{Origin, Selection};
+use crate::work::pipeline::record_acknowledgement;
 use crate::work::testing::{TestProcessor, paced_routing, processor, routing};
-use crate::work::{WorkOutcome, park};
 
-struct ThreeItems;
+/// A transform whose items have these bodies.
+struct Bodies(Vec<&'static str>);
 
-impl Program for ThreeItems {
+impl Program for Bodies {
     fn run(&self, _: &Input) -> Result<Vec<Item>, ProgramError> {
-        Ok(vec![Item::default(), Item::default(), Item::default()])
+        let items = self.0.iter().map(|body| Item {
+            body: body.as_bytes().to_vec(),
+            ..Item::default()
+        });
+        Ok(items.collect())
     }
 
     fn run_briefly(&self, input: &Input) -> Option<Vec<Item>> {
@@ -35,12 +41,12 @@ impl Program for ThreeItems {
 }
 
 fn splitting() -> Declaration {
-    transforming(Arc::new(ThreeItems))
+    batch(&[""; 3])
 }
 
-fn transforming(program: Arc<dyn Program>) -> Declaration {
+fn batch(bodies: &[&'static str]) -> Declaration {
     let transform = Some(Script {
-        program,
+        program: Arc::new(Bodies(bodies.to_vec())),
         ..Script::invalid_filter()
     });
     Declaration {
@@ -103,13 +109,13 @@ async fn send(
     let lease = CheckedLease(CancellationToken::new(), || {
         lasts(seen.lock().unwrap().len())
     });
-    let result = Box::pin(work.send_items(batch, &received, &lease, &mut response)).await;
+    let result = Box::pin(work.items().send(batch, &received, &lease, &mut response)).await;
     let sent = std::mem::take(&mut *seen.lock().unwrap());
     (sent, result)
 }
 
 async fn has_progress(work: &TestProcessor) -> bool {
-    let key = progress_key(None, "app", event().known_by());
+    let key = ReservedKey::SentItems(None, "app", event().known_by()).encode();
     !work.parking.done(&key).await.unwrap().is_empty()
 }
 
@@ -122,7 +128,7 @@ async fn a_pause_a_reload_or_a_lost_lease_interrupts_a_batch_after_the_current_i
         let interrupt = |sent: usize| {
             match cause {
                 "pause" => breaker.pause(),
-                "reload" => work.routing.store(routing(splitting())),
+                "reload" => work.routing.current.store(routing(splitting())),
                 _ => return sent == 0,
             }
             true
@@ -142,7 +148,7 @@ async fn the_progress_of_a_batch_lasts_until_its_message_is_deleted() {
         at: vec!["app".into()],
         is_noted: false,
     };
-    work.note(&event(), outcome, true).await;
+    record_acknowledgement(&work, &event(), outcome, true).await;
     assert!(!has_progress(&work).await);
 }
 
@@ -151,20 +157,7 @@ async fn removing_a_half_sent_batch_deletes_its_progress() {
     for what in [CommandKind::Skip, CommandKind::Drop] {
         let (work, _directory) = processor(splitting());
         attempt(&work, |sent| sent == 0).await;
-        let failed = FailureRecord {
-            destination: "app".into(),
-            error: "rejected".into(),
-            ..FailureRecord::default()
-        };
-        park(
-            &*work.parking,
-            &work.telemetry,
-            &event(),
-            failed,
-            Vec::new(),
-        )
-        .await
-        .unwrap();
+        skip::park_for_all(&work, "rejected").await;
         assert!(has_progress(&work).await);
         let command = Command {
             what,
@@ -192,30 +185,14 @@ async fn a_hold_interrupts_a_batch_and_the_first_item_of_a_probe_ends_the_hold()
     assert_eq!(sent, ["e_1", "e_2"]);
 }
 
-/// A transform with this number of items.
-struct ItemCount(usize);
-
-impl Program for ItemCount {
-    fn run(&self, _: &Input) -> Result<Vec<Item>, ProgramError> {
-        Ok((0..self.0).map(|_| Item::default()).collect())
-    }
-
-    fn run_briefly(&self, input: &Input) -> Option<Vec<Item>> {
-        self.run(input).ok()
-    }
-}
-
 fn one_per_second(items: usize) -> Arc<crate::routing::Routing<crate::work::testing::Recorder>> {
-    paced_routing(
-        transforming(Arc::new(ItemCount(items))),
-        Some(Pace::new(32, 1)),
-    )
+    paced_routing(batch(&vec![""; items]), Some(Pace::new(32, 1)))
 }
 
 #[tokio::test(start_paused = true)]
 async fn events_that_become_ready_together_after_their_turns_keep_to_the_rate() {
     let (work, _directory) = processor(Declaration::default());
-    work.routing.store(one_per_second(1));
+    work.routing.current.store(one_per_second(1));
     let began = Instant::now();
     for second in 0..3 {
         assert_eq!(send(&work, |_| true).await.0, ["e"]);
@@ -227,7 +204,7 @@ async fn events_that_become_ready_together_after_their_turns_keep_to_the_rate() 
 async fn only_events_with_items_use_up_the_rate() {
     for (items, seconds) in [(0, 0), (1, 4)] {
         let (work, _directory) = processor(Declaration::default());
-        work.routing.store(one_per_second(items));
+        work.routing.current.store(one_per_second(items));
         let message = event().whole();
         let received = Received::read(&message).unwrap();
         let lease = CheckedLease(CancellationToken::new(), || true);
@@ -241,7 +218,7 @@ async fn only_events_with_items_use_up_the_rate() {
                 version: work.routing.load().version,
                 history: None,
             };
-            let attempts = work.attempts(selection, &received, Origin::Backlog, &lease);
+            let attempts = selection.deliver(&work, &received, Origin::Backlog, &lease);
             assert!(Box::pin(attempts).await.is_ok());
         }
         assert_eq!(began.elapsed().as_secs(), seconds);

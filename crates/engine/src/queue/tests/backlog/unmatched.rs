@@ -1,9 +1,6 @@
 //! Tests which events `unmatched = "skip"` leaves alone. All events have the type `hmac.paid`.
 
 use super::*;
-use crate::routing::ActiveDestinations;
-use crate::routing::route::RouteIndex;
-use crate::routing::tenant::{TenantMode, TenantRouting};
 
 fn only(kind: &str) -> Vec<Route> {
     vec![Route {
@@ -100,14 +97,10 @@ async fn without_the_control_store_only_the_settings_of_an_events_arrival_can_sk
         let event = fleet.rig.queue.state().waiting.remove(0);
         let story = async |work: &Processor<_, _>| {
             if let Some(version) = known_version {
-                work.refresh
+                work.routing
+                    .refresh
                     .get_or_init(|| Box::new(|_| Box::pin(async { false })));
-                let tenant = TenantRouting::new(
-                    version,
-                    TenantMode::Deliver,
-                    ActiveDestinations::default(),
-                    RouteIndex::default(),
-                );
+                let tenant = empty_tenant(version, TenantMode::Deliver);
                 work.replace_tenant("acme", Some(tenant));
             }
             fleet
@@ -136,12 +129,7 @@ fn a_deleted_tenant_does_not_hide_the_setting_of_the_files_tenant_with_its_name(
         .entry("acme".into())
         .or_default()
         .unmatched = Some(Unmatched::Park);
-    let deleted = TenantRouting::new(
-        1,
-        TenantMode::Discard,
-        ActiveDestinations::default(),
-        RouteIndex::default(),
-    );
+    let deleted = empty_tenant(1, TenantMode::Discard);
     let routing = Routing::<Effects>::new([].into(), BTreeMap::new(), index, Backoff::default())
         .with_tenant("acme", Some(deleted));
     let skips = ["acme", "other"].map(|tenant| routing.skips(tenant, "orders", "hmac.paid"));

@@ -4,33 +4,13 @@ use hookgate_delivery::parking::KeyState;
 use hookgate_delivery::parking::backlog::Backlog;
 use hookgate_delivery::parking::backlog::key::{AddReason, NewEntry};
 use hookgate_delivery::parking::backlog::parked::ParkedScope;
-use hookgate_delivery::parking::backlog::record::{BacklogEntry, BacklogId, EntryRoute};
-use hookgate_delivery::parking::backlog::route_check::RouteCheck;
+use hookgate_delivery::parking::backlog::record::{BacklogId, EntryRoute};
 use hookgate_delivery::parking::command::{DetailedReport, RelatedStores, SkipUnit};
 
 use super::*;
+use crate::work::parked::park;
 
 const BAD: &str = "reject: 422";
-
-struct Bodies(Vec<&'static str>);
-
-impl Program for Bodies {
-    fn run(&self, _: &Input) -> Result<Vec<Item>, ProgramError> {
-        let items = self.0.iter().map(|body| Item {
-            body: body.as_bytes().to_vec(),
-            ..Item::default()
-        });
-        Ok(items.collect())
-    }
-
-    fn run_briefly(&self, input: &Input) -> Option<Vec<Item>> {
-        self.run(input).ok()
-    }
-}
-
-fn batch(bodies: &[&'static str]) -> Declaration {
-    transforming(Arc::new(Bodies(bodies.to_vec())))
-}
 
 fn failure(destination: &str, error: &str) -> FailureRecord {
     FailureRecord {
@@ -40,7 +20,7 @@ fn failure(destination: &str, error: &str) -> FailureRecord {
     }
 }
 
-async fn park_for_all(work: &TestProcessor, error: &str) {
+pub(super) async fn park_for_all(work: &TestProcessor, error: &str) {
     let failed = failure("app", error);
     if let Some(mut parked) = work.parking.events("a", None, 1).await.unwrap().pop() {
         parked.failed = Some(failed);
@@ -59,19 +39,7 @@ async fn park_for_all(work: &TestProcessor, error: &str) {
 }
 
 async fn park_at(work: &TestProcessor, destination: &str, failed: FailureRecord) {
-    let mut new = NewEntry {
-        position: event().sequence,
-        entry: BacklogEntry {
-            event: event(),
-            added_at: 1,
-            route: EntryRoute::default(),
-            moved_from: None,
-            failed: None,
-        },
-        is_guarded: false,
-        check: RouteCheck::default(),
-        reason: AddReason::Failed(failed),
-    };
+    let mut new = NewEntry::sample(event(), 1, EntryRoute::default(), AddReason::Failed(failed));
     let backlog = Backlog::new(work.parking.backlog().unwrap().0);
     let mut key = backlog.key(BacklogId::new("a", destination), None);
     key.add(&mut new, None).await.unwrap();
@@ -133,8 +101,8 @@ async fn only_the_rejected_items_are_left_out() {
         assert_eq!(state(&work).await, Some(KeyState::Retry));
         assert_eq!(audited(&work).await, removed);
 
-        work.finish_items(&event(), "app").await;
-        let key = skipped_key("app", event().known_by());
+        work.items().finish(&event(), "app").await;
+        let key = ReservedKey::SkippedItems("app", event().known_by()).encode();
         assert!(work.parking.done(&key).await.unwrap().is_empty());
         assert!(!has_progress(&work).await);
     }
@@ -159,7 +127,7 @@ async fn a_dry_run_and_a_second_skip_change_nothing() {
 async fn another_item_in_the_same_position_is_delivered() {
     let (work, _directory) = processor(batch(&[BAD, "b"]));
     deliver(&work).await;
-    work.routing.store(routing(batch(&["a", "b"])));
+    work.routing.current.store(routing(batch(&["a", "b"])));
     skip_item(&work).await;
     assert_eq!(deliver(&work).await, ["e_0", "e_1"]);
 }
