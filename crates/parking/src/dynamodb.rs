@@ -88,10 +88,9 @@ impl DynamoParking {
             // Every operation is safe to repeat, so the SDK may retry it.
             retry: RetryConfig::standard(),
         };
-        Self::with(
-            Client::new(&calls.config_through(proxy).await),
-            settings.table,
-        )
+        let config = aws_sdk_dynamodb::config::Builder::from(&calls.config_through(proxy).await)
+            .push_auth_scheme(hookgate_aws::CachingSigner::default());
+        Self::with(Client::from_conf(config.build()), settings.table)
     }
 
     /// Creates the store with an existing client.

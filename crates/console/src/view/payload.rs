@@ -1,6 +1,6 @@
 //! Shows the start of a payload: JSON with indentation, other text as it is, and binary data as a hex dump.
 
-use std::fmt::Write as _;
+use hookgate_body::display::{hex_lines, json_tokens};
 
 use maud::{Markup, Render as _, html};
 use serde::de::IgnoredAny;
@@ -8,9 +8,6 @@ use serde::de::IgnoredAny;
 /// The maximum number of bytes of text, and of binary data, that are shown.
 const MAX_TEXT: usize = 64 << 10;
 const MAX_BINARY: usize = 1 << 10;
-
-/// Deeper levels are not indented further, so that the output stays proportional to the input.
-const MAX_DEPTH: usize = 16;
 
 pub(crate) fn show(body: &[u8]) -> Markup {
     let text = str::from_utf8(body)
@@ -35,78 +32,32 @@ pub(crate) fn show(body: &[u8]) -> Markup {
     }
 }
 
-/// Returns the length of the token at the start of valid JSON.
-fn token_length(json: &[u8]) -> usize {
-    let mut is_escaped = false;
-    match json[0] {
-        b'"' => {
-            let is_end = |byte: &u8| {
-                !std::mem::replace(&mut is_escaped, false) && {
-                    is_escaped = *byte == b'\\';
-                    *byte == b'"'
-                }
-            };
-            json[1..]
-                .iter()
-                .position(is_end)
-                .map_or(json.len(), |end| end + 2)
-        }
-        b'{' | b'[' | b'}' | b']' | b',' | b':' => 1,
-        _ => json
-            .iter()
-            .position(|byte| b",]} \t\r\n".contains(byte))
-            .unwrap_or(json.len()),
-    }
-}
-
-/// Indents valid JSON. Parsing it instead would reorder keys, drop duplicates and round numbers. Also returns whether all
-/// of it is included.
+/// Indents valid JSON. Also returns whether all of it is included.
 fn indent(json: &str) -> (Markup, bool) {
-    let (mut rest, mut output, mut depth, mut room) = (json.trim(), Markup::default(), 0, MAX_TEXT);
-    let mut previous = "";
-    while !rest.is_empty() && room > 0 {
-        let (token, after) = rest.split_at(token_length(rest.as_bytes()));
-        let (has_opened, closes) = (matches!(previous, "{" | "["), matches!(token, "}" | "]"));
-        depth = depth + usize::from(has_opened) - usize::from(closes);
-        let space = match previous {
-            ":" => " ".to_owned(),
-            _ if previous == "," || has_opened != closes => {
-                format!("\n{}", "  ".repeat(depth.min(MAX_DEPTH)))
-            }
-            _ => String::new(),
-        };
-        let shown = &token[..token.floor_char_boundary(room)];
-        (rest, previous, room) = (
-            after.trim_start(),
-            token,
-            room.saturating_sub(space.len() + token.len()),
-        );
-        html! { (space) @if rest.starts_with(':') { span.key { (shown) } } @else { (shown) } }
+    let mut output = Markup::default();
+    let mut remaining = MAX_TEXT;
+    for (whitespace, range) in json_tokens(json.as_bytes()) {
+        if remaining == 0 {
+            return (output, false);
+        }
+        let is_key = json[range.end..].trim_start().starts_with(':');
+        let token = &json[range];
+        let shown = &token[..token.floor_char_boundary(remaining)];
+        remaining = remaining.saturating_sub(whitespace.as_str().len() + token.len());
+        html! { (whitespace.as_str()) @if is_key { span.key { (shown) } } @else { (shown) } }
             .render_to(&mut output.0);
         if shown.len() < token.len() {
             return (output, false);
         }
     }
-    (output, rest.is_empty())
+    (output, true)
 }
 
 fn hex_dump(bytes: &[u8]) -> String {
-    let mut dump = String::new();
-    for (index, line) in bytes.chunks(16).enumerate() {
-        let digits: String = line.iter().map(|byte| format!("{byte:02x} ")).collect();
-        let letters: String = line
-            .iter()
-            .map(|byte| {
-                if byte.is_ascii_graphic() {
-                    char::from(*byte)
-                } else {
-                    '.'
-                }
-            })
-            .collect();
-        let _ = writeln!(dump, "{:04x}  {digits:48} {letters}", index * 16);
-    }
-    dump
+    hex_lines(bytes)
+        .enumerate()
+        .map(|(index, line)| format!("{:04x}  {line}", index * 16))
+        .collect()
 }
 
 #[cfg(test)]
