@@ -239,19 +239,19 @@ impl Consumer {
             .as_deref()
             .or(hookgate_aws::queue_region(&self.url))
             .map(str::to_owned);
-        let location = self
-            .payloads
-            .as_deref()
-            .map(|text| match text.contains("://") {
-                true => PayloadLocation::in_s3(
+        let location = self.payloads.as_deref().map(|text| {
+            if text.contains("://") {
+                PayloadLocation::in_s3(
                     text,
                     AwsSettings {
                         region,
                         ..AwsSettings::default()
                     },
-                ),
-                false => Ok(PayloadLocation::Directory(text.into())),
-            });
+                )
+            } else {
+                Ok(PayloadLocation::Directory(text.into()))
+            }
+        });
         location
             .transpose()
             .map_err(|wrong| StartError::Setting("payloads", wrong))

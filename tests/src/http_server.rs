@@ -122,9 +122,10 @@ impl MockServer<String> {
                 let text = String::from_utf8_lossy(&head).into_owned();
                 log.lock().expect("no panic").push(text);
                 let mut server = TcpStream::connect(upstream).await?;
-                match head.starts_with(b"CONNECT ") {
-                    true => client.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await?,
-                    false => server.write_all(&head).await?,
+                if head.starts_with(b"CONNECT ") {
+                    client.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await?
+                } else {
+                    server.write_all(&head).await?
                 }
                 tokio::io::copy_bidirectional(&mut client, &mut server).await
             }

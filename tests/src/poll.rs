@@ -40,7 +40,8 @@ pub async fn until_zero<F: Future<Output = usize>>(
     description: &str,
     mut remaining: impl FnMut() -> F,
 ) {
-    let (begun, mut minimum) = (Instant::now(), usize::MAX);
+    let begun = Instant::now();
+    let mut minimum = usize::MAX;
     while minimum > 0 {
         let decrease = async {
             loop {

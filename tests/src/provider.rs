@@ -184,7 +184,8 @@ mod tests {
         let address = listener.local_addr().unwrap();
         tokio::spawn(async move { while listener.accept().await.is_ok() {} });
         let providers = (0..8).map(|_| async move {
-            let (mut connection, signed) = (Connection::to(address), Signed::post("a/b", &[], ""));
+            let mut connection = Connection::to(address);
+            let signed = Signed::post("a/b", &[], "");
             for _ in 0..1_000 {
                 let response =
                     tokio::time::timeout(Duration::from_secs(30), connection.deliver(&signed));

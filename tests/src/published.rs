@@ -185,7 +185,8 @@ fn published(
     options: &Value,
     secrets: &str,
 ) -> Published {
-    let (scheme, provider) = (text(vector, "scheme"), text(vector, "provider"));
+    let scheme = text(vector, "scheme");
+    let provider = text(vector, "provider");
     let entry = [format!("{scheme}/{provider}"), scheme.to_owned()];
     let entry = entry
         .iter()

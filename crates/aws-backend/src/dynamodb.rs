@@ -211,7 +211,8 @@ impl ClaimStore for DynamoStore {
     }
 
     async fn settle(&self, settlement: &Settlement) -> Result<Replication, StoreError> {
-        let (claim, now) = (&settlement.claim, self.clock.wall_ms());
+        let claim = &settlement.claim;
+        let now = self.clock.wall_ms();
         let over = Some(claim.generation);
         match self.put(&settlement.key, claim, over, now).await {
             Ok(()) | Err(WriteFailure::Condition(_)) => Ok(Replication::Safely),
@@ -227,7 +228,8 @@ impl ClaimStore for DynamoStore {
     }
 
     async fn forget(&self, key: &str, asked: &ReopenRequest) -> Result<bool, StoreError> {
-        let (now, generation) = (self.clock.wall_ms(), asked.generation);
+        let now = self.clock.wall_ms();
+        let generation = asked.generation;
         let mut update =
             "SET #state = :processing, #token = :new, lease_until = :over, first_at = :now_ms, \
                           generation = :next"

@@ -10,8 +10,9 @@ use hookgate_backend::inspect::Finding;
 /// "cannot".
 fn aws_call_failed(what: &str, failure: &CallFailure) -> Finding {
     let finding = Finding::error(format!("cannot {what}: {failure}")).hint(failure.hint());
-    match failure.passes() {
-        true => finding.passing(),
-        false => finding,
+    if failure.passes() {
+        finding.passing()
+    } else {
+        finding
     }
 }

@@ -68,7 +68,8 @@ pub struct LastValue<T> {
 
 impl<T> Default for LastValue<T> {
     fn default() -> Self {
-        let (value, failure) = (None, None);
+        let value = None;
+        let failure = None;
         Self { value, failure }
     }
 }

@@ -168,7 +168,8 @@ mod tests {
     fn hosts_match_the_rules_of_each_service_in_each_partition() {
         for line in HOSTS.lines() {
             let words: Vec<_> = line.split_whitespace().collect();
-            let (region, hosts) = (words[0], &words[1..]);
+            let region = words[0];
+            let hosts = &words[1..];
             let service = [Service::S3, Service::SecretsManager, Service::Ssm]
                 .into_iter()
                 .find(|service| hosts[0].starts_with(service.name()))

@@ -56,7 +56,8 @@ struct GetSecretValueOutput {
 }
 
 async fn secret(round: &ReadSession<'_>, name: &str) -> SecretText {
-    let (target, body) = ("secretsmanager.GetSecretValue", json!({ "SecretId": name }));
+    let target = "secretsmanager.GetSecretValue";
+    let body = json!({ "SecretId": name });
     let secret: GetSecretValueOutput =
         call(round, Service::SecretsManager, name, target, &body).await?;
     secret.secret_string.map(Zeroizing::new).ok_or_else(|| {

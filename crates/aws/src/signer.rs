@@ -70,10 +70,8 @@ impl Sign for CachingSigner {
         components: &RuntimeComponents,
         config: &ConfigBag,
     ) -> Result<(), BoxError> {
-        let (now, cached) = (
-            components.time_source().unwrap_or_default().now(),
-            self.0.load(),
-        );
+        let now = components.time_source().unwrap_or_default().now();
+        let cached = self.0.load();
         let template = cached.as_deref().filter(|it| it.is_current(now, identity));
         if let Some(template) = template
             && template.matches(request)
@@ -115,15 +113,15 @@ impl SignedTemplate {
         identity: &Identity,
         now: SystemTime,
     ) -> Option<Self> {
-        let (credentials, headers) = (identity.data::<Credentials>()?, signed.headers());
+        let credentials = identity.data::<Credentials>()?;
+        let headers = signed.headers();
         let authorization = headers.get(AUTHORIZATION)?;
         let field = |name| authorization.split_once(name)?.1.split(',').next();
-        let (scope, names) = (
-            field("Credential=")?.split_once('/')?.1,
-            field("SignedHeaders=")?,
-        );
+        let scope = field("Credential=")?.split_once('/')?.1;
+        let names = field("SignedHeaders=")?;
         let mut parts = scope.split('/').skip(1);
-        let (region, service) = (parts.next()?, parts.next()?);
+        let region = parts.next()?;
+        let service = parts.next()?;
         let key = generate_signing_key(credentials.secret_access_key(), now, region, service);
         let uri: Uri = signed.uri().parse().ok()?;
         let lines = names

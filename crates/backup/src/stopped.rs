@@ -98,7 +98,8 @@ impl StoppedStore {
         let copy = root.join(self.store.name());
         create_new_directory(&copy)?;
         for name in &self.files {
-            let (from, to) = (self.directory.join(name), copy.join(name));
+            let from = self.directory.join(name);
+            let to = copy.join(name);
             let mut file = File::open(&from).map_err(unreadable(&from))?;
             create_private_directory(to.parent().unwrap_or(&copy))
                 .and_then(|()| io::copy(&mut file, &mut File::create_new(&to)?))

@@ -42,8 +42,10 @@ impl<K: Key + 'static, V: Value + 'static> CopiedTable for TableDefinition<'_, K
         let table = from.open_table(*self).map_err(BackupError::database)?;
         for row in table.iter().map_err(BackupError::database)? {
             let (key, value) = row.map_err(BackupError::database)?;
-            let (key, value) = (key.value(), value.value());
-            let (key, value) = (K::as_bytes(&key), V::as_bytes(&value));
+            let key = key.value();
+            let value = value.value();
+            let key = K::as_bytes(&key);
+            let value = V::as_bytes(&value);
             stream::write(to, stream::ROW, key.as_ref(), value.as_ref())
                 .map_err(BackupError::Interrupted)?;
         }

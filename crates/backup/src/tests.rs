@@ -31,7 +31,8 @@ fn stream_of_a_new_database() -> Vec<u8> {
 
 #[test]
 fn the_stream_of_a_new_database_becomes_an_empty_copy() {
-    let (stream, root) = (stream_of_a_new_database(), tempfile::tempdir().unwrap());
+    let stream = stream_of_a_new_database();
+    let root = tempfile::tempdir().unwrap();
     receive(&mut stream.as_slice(), &[BackupStore::Data], root.path()).unwrap();
     let contents = BackupStore::Data.check_copy(&root.path().join("data"));
     assert_eq!(
@@ -80,7 +81,8 @@ fn a_snapshot_does_not_keep_a_closed_database_locked() {
 
 #[test]
 fn the_tables_that_an_earlier_release_sends_become_a_copy_in_its_format() {
-    let (directory, root) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let directory = tempfile::tempdir().unwrap();
+    let root = tempfile::tempdir().unwrap();
     let database = Database::create(directory.path().join("file")).unwrap();
     let transaction = database.begin_write().unwrap();
     transaction
@@ -121,7 +123,8 @@ fn a_stream_cannot_name_a_file_outside_the_log() {
         "0000000001.segment/..",
         "",
     ] {
-        let (mut sent, root) = (Vec::new(), tempfile::tempdir().unwrap());
+        let mut sent = Vec::new();
+        let root = tempfile::tempdir().unwrap();
         stream::write(&mut sent, stream::STORE, b"data", &[]).unwrap();
         stream::write(&mut sent, stream::FILE, name.as_bytes(), &[]).unwrap();
         let received = receive(&mut sent.as_slice(), &[BackupStore::Data], root.path());

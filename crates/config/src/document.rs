@@ -58,10 +58,11 @@ impl Document {
             None if in_s3(file).is_some() => text::from_s3(environment.object(), problems),
             None => text::from_file(environment.file(file), T::WRITTEN_BY, problems),
         }?;
-        match text.contains('\n') {
-            true => Self::parse(&text, problems),
+        if text.contains('\n') {
+            Self::parse(&text, problems)
+        } else {
             // TOML does not accept a lone carriage return as a line ending.
-            false => Self::parse(&text.replace('\r', "\n"), problems),
+            Self::parse(&text.replace('\r', "\n"), problems)
         }
     }
 
@@ -93,7 +94,8 @@ impl Document {
             .span()
             .filter(|_| error.message().starts_with("duplicate key"))?
             .start;
-        let (before, header) = (text.get(..at)?, |line: &str| table_of(line));
+        let before = text.get(..at)?;
+        let header = |line: &str| table_of(line);
         let line = lines.line(at);
         let begin = before.rfind('\n').map_or(0, |end| end + 1);
         let whole = text.get(begin..)?.lines().next()?;

@@ -356,9 +356,10 @@ pub fn nearest_of_few<'a>(
 ) -> String {
     const FEW: usize = 100;
     let known: Vec<_> = known.into_iter().take(FEW + 1).collect();
-    match known.len() > FEW {
-        true => format!("compare the name with those of the {what}"),
-        false => nearest(name, what, known),
+    if known.len() > FEW {
+        format!("compare the name with those of the {what}")
+    } else {
+        nearest(name, what, known)
     }
 }
 

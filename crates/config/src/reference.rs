@@ -31,7 +31,8 @@ pub struct Key {
 pub fn sections(source: &str) -> BTreeMap<String, Section> {
     let mut all = BTreeMap::new();
     let mut current: Option<(String, Section)> = None;
-    let (mut comment, mut renamed) = (Vec::new(), None);
+    let mut comment = Vec::new();
+    let mut renamed = None;
     for line in source.lines().map(str::trim) {
         if let Some(text) = line.strip_prefix("/// ") {
             comment.push(text);
@@ -42,7 +43,8 @@ pub fn sections(source: &str) -> BTreeMap<String, Section> {
             renamed = renamed.or(rename.and_then(|(_, rest)| rest.split('"').next()));
             continue;
         }
-        let (documentation, renamed) = (std::mem::take(&mut comment).join(" "), renamed.take());
+        let documentation = std::mem::take(&mut comment).join(" ");
+        let renamed = renamed.take();
         let field = line
             .strip_prefix("pub ")
             .and_then(|field| field.strip_suffix(',')?.split_once(": "));

@@ -193,7 +193,8 @@ impl SecretRef {
             }),
             Self::File(path) => {
                 let read = from.file(path).map_err(|error| {
-                    let (path, reason) = (path.display(), io_reason(&error));
+                    let path = path.display();
+                    let reason = io_reason(&error);
                     format!("cannot read the file {path}: {reason}
 hint: {}", file_hint(&error))
                 })?;

@@ -50,7 +50,8 @@ pub fn write(
         ));
     }
     let cannot = |path: &Path, error: &io::Error| {
-        let (path, reason) = (path.display(), io_reason(error));
+        let path = path.display();
+        let reason = io_reason(error);
         format!("cannot write {path}: {reason}; choose a directory that this user can write to")
     };
     let directory = config.parent().unwrap_or(Path::new(""));

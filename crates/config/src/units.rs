@@ -135,7 +135,8 @@ struct QuantityVisitor<Q>(std::marker::PhantomData<Q>);
 
 impl<Q: Quantity> QuantityVisitor<Q> {
     fn no_unit<E: Error>(number: impl fmt::Display) -> E {
-        let (unit, examples) = (Q::UNIT, Q::EXAMPLES);
+        let unit = Q::UNIT;
+        let examples = Q::EXAMPLES;
         E::custom(format!(
             "{number} has no unit\nhint: write \"{number}{unit}\", or use another unit, as in {examples}"
         ))

@@ -151,10 +151,11 @@ impl ApiClient {
             .headers
             .get(header::ETAG)
             .and_then(|etag| etag.to_str().ok());
-        let parsed = match head.status.is_success() {
-            true => serde_json::from_slice(json)
-                .map(|value| Ok((value, etag.unwrap_or_default().to_owned()))),
-            false => serde_json::from_slice(json).map(Err),
+        let parsed = if head.status.is_success() {
+            serde_json::from_slice(json)
+                .map(|value| Ok((value, etag.unwrap_or_default().to_owned())))
+        } else {
+            serde_json::from_slice(json).map(Err)
         };
         parsed.unwrap_or_else(|_| {
             Err(Problem::new(

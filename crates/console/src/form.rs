@@ -258,7 +258,8 @@ impl Input {
 
     /// Returns the setting's new value, or `null` to remove it.
     fn parse(&self, settings: &Value, fields: &Fields) -> Result<Value> {
-        let (name, current) = (self.name(), self.value(settings));
+        let name = self.name();
+        let current = self.value(settings);
         let text = fields.get(&name).unwrap_or_default();
         let items = text
             .split(',')
@@ -309,7 +310,8 @@ impl Input {
                 .collect(),
             InputKind::Headers => headers()?.into(),
             InputKind::SecretHeaders => {
-                let (mut all, new) = (current.as_object().cloned().unwrap_or_default(), headers()?);
+                let mut all = current.as_object().cloned().unwrap_or_default();
+                let new = headers()?;
                 all.retain(|name, _| !new.keys().any(|other| other.eq_ignore_ascii_case(name)));
                 all.into_iter().chain(new).collect()
             }

@@ -143,9 +143,10 @@ fn asset(media_type: &'static str, text: &'static str) -> MethodRouter {
             (header::CACHE_CONTROL, "no-cache"),
             (header::ETAG, &tag),
         ];
-        match is_known {
-            true => (StatusCode::NOT_MODIFIED, headers).into_response(),
-            false => (headers, text).into_response(),
+        if is_known {
+            (StatusCode::NOT_MODIFIED, headers).into_response()
+        } else {
+            (headers, text).into_response()
         }
     })
 }

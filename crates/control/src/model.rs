@@ -39,7 +39,8 @@ pub(crate) fn with_fields<T: Serialize + DeserializeOwned + Default>(
 
 /// Returns the names of the fields in which two objects differ.
 pub(crate) fn changed_fields(before: &impl Serialize, after: &impl Serialize) -> Vec<String> {
-    let (before, after) = (to_json(before), to_json(after));
+    let before = to_json(before);
+    let after = to_json(after);
     let names = [&before, &after]
         .into_iter()
         .filter_map(Value::as_object)

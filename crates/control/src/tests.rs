@@ -88,7 +88,8 @@ impl Site {
         let site = Self::sqlite();
         let is_down = Arc::clone(&site.is_down);
         let connect = move || -> Connecting {
-            let (url, is_down) = (url.clone(), is_down.load(SeqCst));
+            let url = url.clone();
+            let is_down = is_down.load(SeqCst);
             Box::pin(async move {
                 let connected = tokio_postgres::connect(&url, tokio_postgres::NoTls).await;
                 let (client, socket) =
@@ -141,10 +142,8 @@ impl Site {
             compiler: Mutex::default(),
             backlog_reads: AtomicU32::new(0),
         });
-        let (metrics, snapshot) = (
-            ControlMetrics::default(),
-            self.directory.path().join(snapshot),
-        );
+        let metrics = ControlMetrics::default();
+        let snapshot = self.directory.path().join(snapshot);
         let follower = Follower::start(
             host.clone(),
             snapshot,
@@ -183,10 +182,8 @@ impl Site {
 
     /// Creates the history, with one rejected delivery of `acme/x`. Returns the delivery's id.
     fn create_history(&self) -> String {
-        let (mut store, now) = (
-            HistoryStore::create(&self.history()).unwrap(),
-            self.clock.wall_ms(),
-        );
+        let mut store = HistoryStore::create(&self.history()).unwrap();
+        let now = self.clock.wall_ms();
         store
             .maintain(
                 Retention {
@@ -378,7 +375,8 @@ fn a_transaction_pooler_works() {
 
 #[test]
 fn a_backup_of_a_store_in_use_has_its_tenants_and_tokens() {
-    let (site, restored) = (Site::sqlite(), Site::sqlite());
+    let site = Site::sqlite();
+    let restored = Site::sqlite();
     let [from, to] = [&site, &restored].map(|site| site.location.directory().unwrap());
     assert_eq!(back_up(from, to).unwrap(), None);
     let process = site.start();

@@ -251,9 +251,10 @@ impl Breaker {
             if is_new && self.is_growing && self.newly_failed.load(Relaxed) <= 1 {
                 self.circuit.end_cooldown(Instant::now());
             }
-            let admission = match ticket.is_first() || !self.circuit.is_open() {
-                true => self.circuit.admit(Instant::now()),
-                false => Admission::Wait,
+            let admission = if ticket.is_first() || !self.circuit.is_open() {
+                self.circuit.admit(Instant::now())
+            } else {
+                Admission::Wait
             };
             match admission {
                 Admission::Call => return false,
@@ -395,7 +396,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_pause_outlasts_late_answers_and_ends_by_resume_alone() {
         let breaker = breaker();
-        let (well, ill) = (breaker.acquire().await, breaker.acquire().await);
+        let well = breaker.acquire().await;
+        let ill = breaker.acquire().await;
         breaker.acquire().await.pause();
         well.succeeded();
         ill.failed();

@@ -7,11 +7,12 @@ use crate::outcome::Failure;
 /// Returns [`Failure::OutOfOrder`] unless the event's version (`comes`) is exactly one more than the stored version
 /// (`has`).
 pub fn expect_next(has: i64, comes: i64) -> Result<(), Failure> {
-    match has.checked_add(1) == Some(comes) {
-        true => Ok(()),
-        false => Err(Failure::OutOfOrder(format!(
+    if has.checked_add(1) == Some(comes) {
+        Ok(())
+    } else {
+        Err(Failure::OutOfOrder(format!(
             "version {comes} does not follow version {has}"
-        ))),
+        )))
     }
 }
 

@@ -93,10 +93,8 @@ impl Horizon {
 
 /// Formats a duration with days as the largest unit, so that readers can check the sum.
 fn in_days(time: Duration) -> String {
-    let (days, rest) = (
-        time.as_secs() / 86_400,
-        Duration::from_secs(time.as_secs() % 86_400),
-    );
+    let days = time.as_secs() / 86_400;
+    let rest = Duration::from_secs(time.as_secs() % 86_400);
     let days = format!("{days}day{}", if days == 1 { "" } else { "s" });
     match (time == rest, rest.is_zero()) {
         (true, _) => shown(rest),

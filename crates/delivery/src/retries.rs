@@ -70,7 +70,8 @@ impl Retries {
 
     /// The inverse of [`Self::save`].
     pub fn restore(saved: &SavedRetries, breaker: &Breaker, paused: u64) -> Self {
-        let (now, mut retries) = (wall_ms(), Self::new(breaker, false));
+        let now = wall_ms();
+        let mut retries = Self::new(breaker, false);
         let since_failure = Duration::from_millis(now.saturating_sub(saved.failed_at));
         retries.last_failure = Some(
             Instant::now()
@@ -154,7 +155,8 @@ impl Retries {
         destination: &Destination<impl Deliver>,
         backoff: &Backoff,
     ) -> NextStep {
-        let (breaker, max_age) = (&destination.breaker, destination.call.max_age());
+        let breaker = &destination.breaker;
+        let max_age = destination.call.max_age();
         let after = failed.failure.after();
         if matches!(failed.failure, Failure::Gone(_)) {
             return NextStep::Retry(backoff.wait(1, after));

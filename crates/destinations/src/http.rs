@@ -126,11 +126,9 @@ impl Http {
         if let Some(header) = proxy.as_ref().and_then(|proxy| proxy.basic_auth()) {
             options.redactor.add_basic_auth(header);
         }
-        let (transport, within, allow_private) = (
-            &options.transport,
-            settings.connect_timeout,
-            settings.allow_private,
-        );
+        let transport = &options.transport;
+        let within = settings.connect_timeout;
+        let allow_private = settings.allow_private;
         let tokens = options.oauth2.map(|oauth2| {
             let client = transport.token_client(within, allow_private);
             TokenSource::new(oauth2, client, settings.timeout)
@@ -217,12 +215,12 @@ impl Http {
         };
         let deadline = Instant::now() + self.settings.timeout;
         let (response, token) = self.authorized(request, deadline).await?;
-        match response.status().is_success() {
-            true => response::read_whole(response, limit, deadline, &self.statuses).await,
-            false => self
-                .judge(response, token.as_deref(), &mut ResponseCapture::default())
+        if response.status().is_success() {
+            response::read_whole(response, limit, deadline, &self.statuses).await
+        } else {
+            self.judge(response, token.as_deref(), &mut ResponseCapture::default())
                 .await
-                .map(|_| Response::default()),
+                .map(|_| Response::default())
         }
     }
 

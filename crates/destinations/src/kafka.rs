@@ -57,7 +57,8 @@ impl Deliver for Kafka {
 fn record(event: &Received<'_>) -> Record {
     let context = &event.context;
     let source = format!("/{}/{}", event.tenant, event.source);
-    let (idempotency_key, flags) = (event.idempotency_key(), context.flags.join(","));
+    let idempotency_key = event.idempotency_key();
+    let flags = context.flags.join(",");
     // Unlike the HTTP binding, the Kafka binding does not percent-encode values.
     let headers = [
         ("ce_specversion", Some("1.0")),

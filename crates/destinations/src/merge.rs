@@ -135,7 +135,8 @@ impl Deliver for Merge {
 impl MergeSettings {
     async fn batches(self: Arc<Self>, mut entries: mpsc::UnboundedReceiver<PendingRow>) {
         while let Some(first) = entries.recv().await {
-            let (mut batch, mut over) = (vec![first], std::pin::pin!(sleep(self.linger)));
+            let mut batch = vec![first];
+            let mut over = std::pin::pin!(sleep(self.linger));
             while batch.len() < self.max_events {
                 tokio::select! {
                     biased;
@@ -155,7 +156,8 @@ impl MergeSettings {
     /// Writes a batch and returns the result for each line. A rejected batch is split in half repeatedly until the
     /// invalid lines are isolated.
     async fn answers(&self, lines: &[String]) -> Vec<Result<(), Failure>> {
-        let (mut answers, mut parts) = (Vec::new(), vec![lines]);
+        let mut answers = Vec::new();
+        let mut parts = vec![lines];
         while let Some(part) = parts.pop().filter(|part| !part.is_empty()) {
             match within(self.timeout, self.write(part)).await {
                 Err(Failure::Permanent(_)) if part.len() > 1 => {

@@ -153,10 +153,8 @@ impl Deliver for Postgres {
         event: &Received<'_>,
         response: &mut ResponseCapture,
     ) -> Result<(), FailedAttempt> {
-        let (effect, context) = (
-            event.effect(),
-            json(&event.context).map_err(FailedAttempt::unsent)?,
-        );
+        let effect = event.effect();
+        let context = json(&event.context).map_err(FailedAttempt::unsent)?;
         if let Some(batched) = &self.batched
             && let Some(is_repeat) = batched.insert(event, &context).await
         {
@@ -218,9 +216,10 @@ pub(crate) fn guarded(settings: DatabaseSettings, first_sequence: Option<u32>) -
 pub(crate) fn json(context: &Context<'_>) -> Result<String, Failure> {
     let text = serde_json::to_string(context);
     let text = text.map_err(|error| Failure::Permanent(error.to_string()))?;
-    Ok(match text.contains(r"\u0000") {
+    Ok(if text.contains(r"\u0000") {
         // Rewrite escaped backslashes first, so that one followed by `u0000` is not mistaken for U+0000.
-        true => text.replace(r"\\", r"\u005c").replace(r"\u0000", r"\ufffd"),
-        false => text,
+        text.replace(r"\\", r"\u005c").replace(r"\u0000", r"\ufffd")
+    } else {
+        text
     })
 }

@@ -55,7 +55,8 @@ impl QueueRole {
     /// SQS acknowledges and discards a message if it has seen its id in the last five minutes, so only attempts at the
     /// same delivery may share one.
     fn deduplication_id(&self, event: &Received<'_>) -> String {
-        let (effect, generation) = (event.effect(), event.context.generation);
+        let effect = event.effect();
+        let generation = event.context.generation;
         match self {
             Self::Relay => id(&effect),
             // The event does not identify its replay job, and a copy is better than a discarded replay.
@@ -179,18 +180,19 @@ impl Deliver for Queue {
             .message_body(String::from_utf8_lossy(&message.body));
         Box::pin(send.send()).await.map(drop).map_err(|error| {
             let reason = failed(&error).to_string();
-            match error
+            if error
                 .code()
                 .is_some_and(|code| REFUSALS.iter().any(|refusal| code.starts_with(refusal)))
             {
-                true => Failure::Permanent(reason).into(),
-                false => match self.role {
+                Failure::Permanent(reason).into()
+            } else {
+                match self.role {
                     QueueRole::Relay => Failure::unavailable(reason).into(),
                     // SQS can throttle some messages while others keep the circuit closed.
                     QueueRole::Worker { .. } => {
                         FailedAttempt::unreachable(Failure::unavailable(reason))
                     }
-                },
+                }
             }
         })
     }
@@ -249,9 +251,10 @@ fn message(event: &Received<'_>, role: &QueueRole) -> Result<Message, Failure> {
 
 /// Returns `text` if SQS accepts it as a group or deduplication id, and otherwise its SHA-256 hash in hex.
 fn id(text: &str) -> String {
-    match text.len() <= MAX_BROKER_ID && text.bytes().all(|byte| byte.is_ascii_graphic()) {
-        true => text.to_owned(),
-        false => HEXLOWER.encode(digest(&SHA256, text.as_bytes()).as_ref()),
+    if text.len() <= MAX_BROKER_ID && text.bytes().all(|byte| byte.is_ascii_graphic()) {
+        text.to_owned()
+    } else {
+        HEXLOWER.encode(digest(&SHA256, text.as_bytes()).as_ref())
     }
 }
 

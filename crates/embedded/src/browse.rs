@@ -64,7 +64,8 @@ impl Embedded {
 
     /// Returns the `ce-id`s of the unexpired claims whose key is derived from the id of `event` and the claim's content.
     pub(super) fn ids_with_content(&self, event: &EventKey) -> Result<Vec<String>, QueueError> {
-        let (mut records, now) = (self.open_database()?.records.scan(), self.clock.wall_ms());
+        let mut records = self.open_database()?.records.scan();
+        let now = self.clock.wall_ms();
         let mut ids = Vec::new();
         while let Some((key, value)) = records.read().map_err(RecordError::from)? {
             // Keys that are digests begin with `~`.
@@ -101,7 +102,8 @@ impl Browse for Embedded {
     }
 
     fn summary(&self) -> Option<QueueSummary> {
-        let (index, now) = (self.queues.index(), self.clock.wall_ms());
+        let index = self.queues.index();
+        let now = self.clock.wall_ms();
         let [events, dead] = QueueId::ALL.map(|queue| index.state(queue, now));
         Some(QueueSummary {
             visible: events.depth.visible,

@@ -58,7 +58,8 @@ impl Format {
 
     /// Returns the format of the database in `directory`, or `None` if it has never held one. Changes nothing.
     pub fn of(directory: &Path) -> Result<Option<Self>, DatabaseOpenError> {
-        let (marker, log) = (directory.join(MARKER), directory.join(LOG));
+        let marker = directory.join(MARKER);
+        let log = directory.join(LOG);
         let has_redb = has_contents(&Self::Redb.main_file(directory))?;
         let has_log = has_contents(&Self::Log.main_file(directory))?
             || (log.is_dir()
@@ -81,7 +82,8 @@ impl Format {
             Err(_) if has_log || directory.join(IDENTITY).exists() => Self::Log,
             Err(_) => return Ok(None),
         };
-        let (path, directory) = (format.main_file(directory), directory.to_owned());
+        let path = format.main_file(directory);
+        let directory = directory.to_owned();
         if !has_contents(&path)? {
             Err(DatabaseOpenError::Missing { path, directory })
         } else if has_redb && has_log && !directory.join(MIGRATING).exists() {
@@ -173,11 +175,9 @@ impl DataDirectory {
     }
 
     fn migrate(&self, window: u64) -> Result<RecoveredDatabase, DatabaseOpenError> {
-        let (from, to, flag) = (
-            self.path.join(DATABASE),
-            self.path.join(LOG),
-            self.path.join(MIGRATING),
-        );
+        let from = self.path.join(DATABASE);
+        let to = self.path.join(LOG);
+        let flag = self.path.join(MIGRATING);
         tracing::info!(target: LOG_TARGET, path = %from.display(), "checking the database before its migration to format 2");
         // An interrupted copy may have filled the disk, and opening the old database can need space.
         self.remove_copy()?;

@@ -214,7 +214,8 @@ impl MessageIndex {
             };
         }
         let share = capacity.map_or(max, |capacity| (capacity / line.group_count.max(1)).max(1));
-        let (mut picked, mut moved) = (ReceiveSelection::default(), 0);
+        let mut picked = ReceiveSelection::default();
+        let mut moved = 0;
         while let room @ 1.. = max - picked.given.len()
             && moved < MAX_MOVED
             && let Some(free) = line.next_group(room.min(share))

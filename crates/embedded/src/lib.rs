@@ -165,7 +165,8 @@ impl Embedded {
         window: Duration,
         policy: QueuePolicy,
     ) -> Result<Self, DatabaseOpenError> {
-        let (locked, window) = (DataDirectory::lock(directory)?, millis(window));
+        let locked = DataDirectory::lock(directory)?;
+        let window = millis(window);
         let needs_space = |error: &DatabaseOpenError| match error {
             DatabaseOpenError::Io { reason, .. } => lacks_room(reason),
             other => matches!(other, DatabaseOpenError::NoSpaceToMigrate(_)),
@@ -208,7 +209,8 @@ impl Embedded {
     /// Asks the writer to save the retention clock and to free disk space if either is due, without waiting for it. Call
     /// this every few seconds.
     pub fn tidy(&self) {
-        let (ask, (result, _)) = (WriteOperation::Tidy, oneshot::channel());
+        let ask = WriteOperation::Tidy;
+        let (result, _) = oneshot::channel();
         // If the channel is full, the writer is busy, and then does this by itself.
         let _ = self.writer.try_send(WriteRequest { ask, result });
     }
@@ -322,7 +324,8 @@ impl Inspect for Embedded {
 
 impl ClaimStore for Embedded {
     async fn claim(&self, request: &ClaimRequest) -> Result<ClaimResult, StoreError> {
-        let (database, now) = (self.database().await?, self.clock.wall_ms());
+        let database = self.database().await?;
+        let now = self.clock.wall_ms();
         self.processing
             .claim(request, now, || read_claim(&database, &request.key))
     }
@@ -351,7 +354,8 @@ impl ClaimStore for Embedded {
     }
 
     async fn look(&self, key: &str) -> Result<Option<Claim>, StoreError> {
-        let (database, now) = (self.database().await?, self.clock.wall_ms());
+        let database = self.database().await?;
+        let now = self.clock.wall_ms();
         self.processing
             .look(key, now, || read_claim(&database, key))
     }

@@ -18,7 +18,8 @@ pub struct DirectoryLock(Vec<File>);
 impl DirectoryLock {
     /// Locks an existing directory. A shared lock excludes only writers, and creates no file.
     pub fn acquire(directory: &Path, is_shared: bool) -> Result<Self, DatabaseOpenError> {
-        let (path, mut locked) = (directory.join(LOCK), Self(Vec::new()));
+        let path = directory.join(LOCK);
+        let mut locked = Self(Vec::new());
         let file = match File::options()
             .read(true)
             .append(!is_shared)

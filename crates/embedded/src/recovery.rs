@@ -36,13 +36,11 @@ pub(super) fn create(directory: &Path) -> Result<(), FileError> {
 
 pub(super) fn create_with_salt(directory: &Path, salt: u64) -> Result<(), FileError> {
     std::fs::create_dir_all(directory).map_err(FileError::at(directory))?;
-    let (layout, first) = (
-        Layout {
-            directory: directory.to_owned(),
-            salt,
-        },
-        DataFile::Segment(0),
-    );
+    let layout = Layout {
+        directory: directory.to_owned(),
+        salt,
+    };
+    let first = DataFile::Segment(0);
     layout.create(first).map_err(layout.error(first))?;
     sync_directory(directory)?;
     replace_file(
@@ -129,7 +127,8 @@ impl RecoveredDatabase {
     /// Applies the commits that follow `self.end` in its segment.
     fn replay_segment(&mut self, is_last: bool) -> io::Result<()> {
         let name = DataFile::Segment(self.end.segment);
-        let (mut frames, mut changes) = (self.layout.frames(name, self.end.offset)?, Vec::new());
+        let mut frames = self.layout.frames(name, self.end.offset)?;
+        let mut changes = Vec::new();
         while let (offset, Some(payload)) = (frames.offset(), frames.try_read()?) {
             let location = Location::new(self.end.segment, offset, HEADER + payload.len());
             let (entry, mut rest) = decode(payload)?;
@@ -157,17 +156,17 @@ impl RecoveredDatabase {
                 }
             }
         }
-        let (offset, rest) = (frames.offset(), frames.rest()?);
-        let is_intact = match is_last {
-            true => !has_commit_after(
+        let offset = frames.offset();
+        let rest = frames.rest()?;
+        let is_intact = if is_last {
+            !has_commit_after(
                 self.end.counters.commit + 1,
                 rest,
                 self.layout.seed(name),
                 offset,
-            ),
-            false => {
-                changes.is_empty() && self.end.offset > 0 && rest.iter().all(|byte| *byte == 0)
-            }
+            )
+        } else {
+            changes.is_empty() && self.end.offset > 0 && rest.iter().all(|byte| *byte == 0)
         };
         is_intact.then_some(()).ok_or_else(|| invalid(offset))
     }
@@ -275,9 +274,11 @@ fn read_messages(
     size: u64,
     listed: &BTreeMap<u64, u64>,
 ) -> io::Result<Vec<(MessageHeader, IndexEntry)>> {
-    let (mut frames, mut found) = (layout.frames(DataFile::Segment(segment), 0)?, Vec::new());
+    let mut frames = layout.frames(DataFile::Segment(segment), 0)?;
+    let mut found = Vec::new();
     while frames.offset() < size {
-        let (offset, payload) = (frames.offset(), frames.read()?);
+        let offset = frames.offset();
+        let payload = frames.read()?;
         if let (LogEntry::Message(header), content) = decode(payload)?
             && let (number, bit) = split(header.sequence)
             && listed.get(&number).is_some_and(|bits| bits & bit != 0)

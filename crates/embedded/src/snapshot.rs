@@ -60,7 +60,8 @@ pub fn complete_copy(directory: &Path) -> Result<Option<[u64; 3]>, DatabaseOpenE
     }
     let opened = locked.reopen()?;
     locked.write_marker(Format::Log)?;
-    let (mut records, mut claims) = (opened.log.database.records.scan(), 0);
+    let mut records = opened.log.database.records.scan();
+    let mut claims = 0;
     while let Some((key, _)) = records.read()? {
         claims += u64::from(key.kind == RecordKind::Claim);
     }

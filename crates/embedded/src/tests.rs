@@ -67,7 +67,8 @@ pub(super) fn bodies(embedded: &Embedded) -> Vec<String> {
 
 #[tokio::test]
 async fn what_was_accepted_is_there_after_opening_again_and_in_order() {
-    let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
+    let directory = tempfile::tempdir().unwrap();
+    let clock = ManualClock::at(NOON);
     let embedded = open(directory.path(), &clock).unwrap();
     for n in 0..10 {
         let accepted = embedded
@@ -100,7 +101,8 @@ async fn what_was_accepted_is_there_after_opening_again_and_in_order() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn of_concurrent_copies_one_is_new_and_the_others_are_duplicates() {
-    let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
+    let directory = tempfile::tempdir().unwrap();
+    let clock = ManualClock::at(NOON);
     let embedded = Arc::new(open(directory.path(), &clock).unwrap());
     let copies = (0..32).map(|n| {
         let embedded = Arc::clone(&embedded);
@@ -119,7 +121,8 @@ async fn of_concurrent_copies_one_is_new_and_the_others_are_duplicates() {
 
 #[tokio::test]
 async fn an_expired_claim_counts_as_absent() {
-    let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
+    let directory = tempfile::tempdir().unwrap();
+    let clock = ManualClock::at(NOON);
     let embedded = open(directory.path(), &clock).unwrap();
     embedded.accept(acceptance("old", "b", NOON)).await.unwrap();
     clock.advance(Duration::from_millis(TTL_MS));
@@ -147,7 +150,8 @@ async fn an_expired_claim_counts_as_absent() {
 
 #[tokio::test]
 async fn an_open_record_is_closed_by_its_token_with_its_generation_once_inside_the_window() {
-    let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
+    let directory = tempfile::tempdir().unwrap();
+    let clock = ManualClock::at(NOON);
     let embedded = open(directory.path(), &clock).unwrap();
     let mut open_record = acceptance("k", "b", NOON);
     open_record.claim.state = ClaimState::Processing;
@@ -181,7 +185,8 @@ async fn an_open_record_is_closed_by_its_token_with_its_generation_once_inside_t
 
 #[tokio::test]
 async fn a_second_opener_is_refused_while_the_first_lives() {
-    let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
+    let directory = tempfile::tempdir().unwrap();
+    let clock = ManualClock::at(NOON);
     let first = open(directory.path(), &clock).unwrap();
     let refused = open(directory.path(), &clock).err().unwrap();
     assert!(
@@ -201,7 +206,8 @@ async fn a_second_opener_is_refused_while_the_first_lives() {
 
 /// Returns a closed database with a hundred messages.
 async fn filled() -> (tempfile::TempDir, PathBuf) {
-    let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
+    let directory = tempfile::tempdir().unwrap();
+    let clock = ManualClock::at(NOON);
     let embedded = open(directory.path(), &clock).unwrap();
     for n in 0..100 {
         let body = format!("b{n}").repeat(100);
@@ -239,9 +245,10 @@ async fn damage_to_any_acknowledged_commit_is_an_error_and_changes_no_file() {
     let places = (0..whole.len()).step_by(211).chain([whole.len() - 1]);
     for (at, is_truncated) in places.flat_map(|at| [(at, false), (at, true)]) {
         let mut damaged = whole.clone();
-        match is_truncated {
-            true => damaged.truncate(at),
-            false => damaged[at] ^= 0x10,
+        if is_truncated {
+            damaged.truncate(at)
+        } else {
+            damaged[at] ^= 0x10;
         }
         fs::write(&path, &damaged).unwrap();
         match open(directory.path(), &clock).err() {
@@ -272,7 +279,8 @@ async fn a_directory_of_another_format_or_that_is_a_file_is_refused() {
 #[tokio::test]
 async fn after_a_failed_sync_nothing_is_acknowledged_and_a_retry_is_no_duplicate() {
     for error in [ErrorKind::StorageFull, ErrorKind::Other] {
-        let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
+        let directory = tempfile::tempdir().unwrap();
+        let clock = ManualClock::at(NOON);
         let embedded = open(directory.path(), &clock).unwrap();
         let accept = |key: &str| embedded.accept(acceptance(key, key, NOON));
         accept("before").await.unwrap();
@@ -326,7 +334,8 @@ async fn send(embedded: &Embedded, key: &str) -> SendResult {
 
 #[tokio::test]
 async fn claims_of_an_earlier_boot_are_dead_and_what_was_settled_or_sent_is_not() {
-    let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
+    let directory = tempfile::tempdir().unwrap();
+    let clock = ManualClock::at(NOON);
     let embedded = open(directory.path(), &clock).unwrap();
     for key in ["settled", "sent", "claimed"] {
         let claimed = embedded.claim(&request(key)).await.unwrap();
@@ -353,7 +362,8 @@ async fn claims_of_an_earlier_boot_are_dead_and_what_was_settled_or_sent_is_not(
 
 #[tokio::test]
 async fn a_claim_opens_a_database_again_that_an_error_closed() {
-    let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
+    let directory = tempfile::tempdir().unwrap();
+    let clock = ManualClock::at(NOON);
     let embedded = open(directory.path(), &clock).unwrap();
     fail_syncs(directory.path(), Some(ErrorKind::Other));
     let failed = embedded.accept(acceptance("k", "b", NOON)).await;

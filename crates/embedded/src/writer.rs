@@ -122,7 +122,8 @@ impl Writer {
                     request => request,
                 },
             };
-            let (mut batch, mut bytes) = (Vec::with_capacity(BATCH.min(requests.len() + 1)), 0);
+            let mut batch = Vec::with_capacity(BATCH.min(requests.len() + 1));
+            let mut bytes = 0;
             let mut cleans_up = self.cleaned_up_at.elapsed() >= CLEAN_UP_AFTER;
             while let Some(request) = next.take() {
                 bytes += request.ask.disk_space();
@@ -293,7 +294,8 @@ impl Writer {
     ) -> Result<Vec<WriteResult>, RecordError> {
         failpoint::here(failpoint::BEFORE_COMMIT);
         self.log.begin()?;
-        let (context, before) = (&self.context, self.log.end().counters);
+        let context = &self.context;
+        let before = self.log.end().counters;
         let mut index = context.queues.index();
         index.is_disk_full = is_full;
         index.tick(context.clock.monotonic());

@@ -203,11 +203,9 @@ impl<'a, D: Deliver, P: Parking> Notifier<'a, D, P> {
     }
 
     async fn advance_incidents(&mut self, routing: &Routing<D>) -> Result<(), ParkingError> {
-        let (store, now, mut open) = (
-            &*self.worker.runtime.backlog.store,
-            wall_ms(),
-            HashMap::new(),
-        );
+        let store = &*self.worker.runtime.backlog.store;
+        let now = wall_ms();
+        let mut open = HashMap::new();
         let incidents = ReservedKey::Incidents.encode();
         for (due, key) in store.due(&incidents, MAX_INCIDENTS).await? {
             if due > now {

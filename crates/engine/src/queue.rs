@@ -199,7 +199,8 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
     }
 
     async fn pull_on(self: &Arc<Self>, keys: &mut KeyTasks) {
-        let (mut allowed, mut asked) = (1, 0);
+        let mut allowed = 1;
+        let mut asked = 0;
         loop {
             tokio::select! {
                 biased;
@@ -253,7 +254,8 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
             receipts.push(receipt);
         }
         for (key, (events, receipts)) in by_key {
-            let (engine, end) = (Arc::clone(self), CancellationToken::new());
+            let engine = Arc::clone(self);
+            let end = CancellationToken::new();
             let lease = Lease::new(
                 Arc::clone(&self.broker),
                 receipts,
@@ -286,15 +288,18 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
             waited: Duration::ZERO,
         };
         for held in events {
-            let (work, event, started) = (&self.work, &held.event, Instant::now());
+            let work = &self.work;
+            let event = &held.event;
+            let started = Instant::now();
             let effect = async move {
                 work.telemetry.history.event(event);
                 let delivery = Delivery { work, event, lease };
                 delivery.run(self.last_receive(event).await, pending).await
             };
-            let ended = match lease.lasts().await {
-                true => self.cut.run_until_cancelled(effect).await,
-                false => None,
+            let ended = if lease.lasts().await {
+                self.cut.run_until_cancelled(effect).await
+            } else {
+                None
             };
             (pending.count, pending.waited) =
                 (pending.count - 1, pending.waited + started.elapsed());

@@ -159,7 +159,8 @@ pub fn activate<D>(
 
 /// Replaces `new` by its predecessor if it is unchanged, which keeps its connections, limits and circuit breaker.
 fn take_over<D>(new: &mut Arc<ActiveDestination<D>>, old: &Arc<ActiveDestination<D>>) {
-    let (was, is) = (&old.declaration, &new.declaration);
+    let was = &old.declaration;
+    let is = &new.declaration;
     if was.error == is.error && was.fingerprint == is.fingerprint {
         *new = Arc::clone(old);
     } else {

@@ -65,11 +65,10 @@ async fn run(pool: &Pool, statement: &str) -> anyhow::Result<deadpool_postgres::
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> anyhow::Result<()> {
-    let (read, write) = (
-        "SELECT version FROM users WHERE id = 7",
-        "UPDATE users SET version = version + 1 WHERE id = 7 RETURNING 1",
-    );
-    let (primary, redis) = (Postgres::start("", &[])?, Redis::start(&[])?);
+    let read = "SELECT version FROM users WHERE id = 7";
+    let write = "UPDATE users SET version = version + 1 WHERE id = 7 RETURNING 1";
+    let primary = Postgres::start("", &[])?;
+    let redis = Redis::start(&[])?;
     let users = "CREATE TABLE users (id int PRIMARY KEY, version int); INSERT INTO users SELECT generate_series(0, 999), 0";
     primary.connect("postgres").await?.ask(users).await;
     let standby = primary.standby()?;
@@ -90,10 +89,8 @@ async fn main() -> anyhow::Result<()> {
         .token(&mut *run(replicas.primary(), write).await?)
         .await?;
     last_writes.remember("ann", token).await?;
-    let (cookie, mut times) = (
-        format!("theme=dark; {}={token}", Token::NAME),
-        Times::default(),
-    );
+    let cookie = format!("theme=dark; {}={token}", Token::NAME);
+    let mut times = Times::default();
     let choose = async |token| {
         let route = replicas.read([token]).await?;
         anyhow::ensure!(route.server() == "a", "the replica did not serve a read");

@@ -25,7 +25,8 @@ async fn main() -> anyhow::Result<ExitCode> {
     eprintln!("starting a primary, a replica that lags by 2 s, and Redis");
     // The standby inherits this setting from the primary.
     let primary = Postgres::start("recovery_min_apply_delay = 2s", &[])?;
-    let (replica, redis) = (primary.standby()?, Redis::start(&[])?);
+    let replica = primary.standby()?;
+    let redis = Redis::start(&[])?;
     let mut command = Command::new(&program);
     command.env("PRIMARY_URL", primary.url("postgres"));
     command.env("REPLICA_URL", replica.url("postgres"));
@@ -41,10 +42,8 @@ async fn main() -> anyhow::Result<ExitCode> {
         );
     }
     // Handle these signals so that the servers shut down cleanly and leave no shared memory behind.
-    let (mut interrupt, mut terminate) = (
-        signal(SignalKind::interrupt())?,
-        signal(SignalKind::terminate())?,
-    );
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    let mut terminate = signal(SignalKind::terminate())?;
     let mut child = command
         .kill_on_drop(true)
         .spawn()

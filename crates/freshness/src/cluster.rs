@@ -178,7 +178,8 @@ impl Cluster {
     }
 
     pub fn view(&self) -> ClusterView {
-        let (mut pool, mut replicas) = (Vec::new(), Vec::new());
+        let mut pool = Vec::new();
+        let mut replicas = Vec::new();
         for (number, replica) in self.replicas.iter().enumerate() {
             let admitted = self.admit(replica);
             pool.extend(admitted.iter().map(|position| (number, *position)));
@@ -203,7 +204,8 @@ impl Cluster {
 
     /// Returns the replica's position if it may serve reads, or the reason why it may not.
     fn admit(&self, replica: &Replica) -> Result<Position, Trouble> {
-        let (position, primary) = (replica.replayed.clone()?, self.written.position);
+        let position = replica.replayed.clone()?;
+        let primary = self.written.position;
         if position.cluster != primary.cluster {
             Err(Trouble::OtherCluster)
         } else if position.timeline != primary.timeline {

@@ -51,7 +51,8 @@ mod tests {
 
     #[test]
     fn a_day_of_being_stuck_is_told_whole_in_bounded_memory() {
-        let (mut lag, begun) = (Lag::default(), Instant::now());
+        let mut lag = Lag::default();
+        let begun = Instant::now();
         let at = |second| begun + Duration::from_secs(second);
         for second in 0..86_400 {
             lag.written(second * 10, at(second));

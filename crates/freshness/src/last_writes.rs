@@ -70,7 +70,8 @@ impl<C: ConnectionLike + Clone> LastWrites<C> {
     /// If Redis fails, this returns a placeholder token. A read with that token reports
     /// [`Doubt::Unrecalled`](crate::Doubt::Unrecalled).
     pub async fn recall(&self, user: &str) -> Option<Token> {
-        let (get, mut connection) = (redis::Cmd::get(self.key(user)), self.connection.clone());
+        let get = redis::Cmd::get(self.key(user));
+        let mut connection = self.connection.clone();
         match self
             .within(get.query_async::<Option<Vec<u8>>>(&mut connection))
             .await

@@ -67,11 +67,9 @@ impl Metrics {
 
 impl Collector for Metrics {
     fn encode(&self, mut encoder: DescriptorEncoder) -> fmt::Result {
-        let (counter, gauge, view) = (
-            MetricType::Counter,
-            MetricType::Gauge,
-            self.board.view.load(),
-        );
+        let counter = MetricType::Counter;
+        let gauge = MetricType::Gauge;
+        let view = self.board.view.load();
 
         let help = "Reads, by where they were sent.";
         let mut family =

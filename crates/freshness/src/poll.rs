@@ -71,9 +71,11 @@ impl SharedStatus {
         drop(cluster);
         self.changed.notify_waiters();
 
-        let (was, is) = (before.written, after.written);
+        let was = before.written;
+        let is = after.written;
         if (was.cluster, was.timeline) != (is.cluster, is.timeline) {
-            let (cluster, timeline) = (is.cluster, is.timeline);
+            let cluster = is.cluster;
+            let timeline = is.timeline;
             tracing::warn!(cluster, timeline, "another server is the primary now");
         }
         tell(&before.primary, &after.primary);
@@ -153,7 +155,8 @@ impl<P: Pool> Poller<P> {
         F: Future<Output = Result<(Option<T>, P::Connection), DriverError>>,
     {
         sleep_until(self.next).await;
-        let (asked, was_connected) = (Instant::now(), self.kept.is_some());
+        let asked = Instant::now();
+        let was_connected = self.kept.is_some();
         let found = async {
             let (connection, until) = self.connection().await?;
             let (found, connection) = within(self.timeout, ask(connection)).await?;
@@ -162,9 +165,10 @@ impl<P: Pool> Poller<P> {
             Ok(found)
         };
         let found = found.await;
-        self.next = match found.is_ok() || was_connected {
-            true => asked + self.interval,
-            false => asked + RETRY,
+        self.next = if found.is_ok() || was_connected {
+            asked + self.interval
+        } else {
+            asked + RETRY
         };
         PollResult {
             found,

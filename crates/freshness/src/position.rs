@@ -85,7 +85,8 @@ fn read_written(answer: &str) -> Result<Option<PrimaryPosition>, DriverError> {
         return Ok(None);
     };
     let mut position = Position::new(cluster, timeline, inserted)?;
-    let (flushed, page) = (u64::try_from(flushed)?, u64::try_from(page)?.max(1));
+    let flushed = u64::try_from(flushed)?;
+    let page = u64::try_from(page)?.max(1);
     // When a record ends exactly at a page boundary, the primary's position already includes the next page's header,
     // but a replica's position does not. Round down so that the replica can reach the position.
     if position.lsn % page <= PAGE_HEADER {

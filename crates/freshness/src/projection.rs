@@ -80,7 +80,8 @@ impl<M: Model> Projection<M> {
     ) -> Result<Self, StartError> {
         settings.check()?;
         let series = metrics.of(name).ok_or(StartError::ProjectionName)?;
-        let (model, mut polls) = (Arc::new(model), JoinSet::new());
+        let model = Arc::new(model);
+        let mut polls = JoinSet::new();
         polls.spawn(Alarm::new(&series, &settings).follow(Arc::clone(&model)));
         Ok(Self {
             model,
@@ -133,7 +134,8 @@ impl<M: Model> Projection<M> {
         if seen.version >= min_version {
             return Ok(self.count(ProjectionReadPath::Projection, seen, min_version));
         }
-        let (begun, limit) = (Instant::now(), self.settings.timeout);
+        let begun = Instant::now();
+        let limit = self.settings.timeout;
         if self.budget.take(begun) {
             match timeout(limit, self.model.merged(user, &seen)).await {
                 // Do not wait even if the merged view is still too old. The projection cannot receive a write that the
@@ -188,9 +190,10 @@ impl<M: Model> Projection<M> {
         seen: Versioned<M::View>,
         min_version: i64,
     ) -> Reading<M::View> {
-        let (way, reading) = match seen.version >= min_version {
-            true => (way, Reading::Fresh(seen)),
-            false => (ProjectionReadPath::Behind, Reading::Behind(seen)),
+        let (way, reading) = if seen.version >= min_version {
+            (way, Reading::Fresh(seen))
+        } else {
+            (ProjectionReadPath::Behind, Reading::Behind(seen))
         };
         self.budget.count();
         self.series.read(way);

@@ -72,7 +72,8 @@ impl<P: Pool> Replicas<P> {
         let primary = Arc::new(primary);
         let mut poller = Poller::new(&primary, &settings);
         let first = poller.primary().await;
-        let (written, now) = (first.found.map_err(StartError::Primary)?, first.answered);
+        let written = first.found.map_err(StartError::Primary)?;
+        let now = first.answered;
         let board = Arc::new(SharedStatus::new(Cluster::new(
             &names,
             settings.max_lag,
@@ -192,7 +193,8 @@ impl<P: Pool> Replicas<P> {
 
     /// Returns the latest position among the trusted tokens and, if any token cannot be trusted, the reason.
     fn latest(&self, tokens: impl IntoIterator<Item = Token>) -> (Option<Position>, Option<Doubt>) {
-        let (mut latest, mut doubt) = (None, None);
+        let mut latest = None;
+        let mut doubt = None;
         for token in tokens {
             match self.key.verify(token) {
                 Ok(write) if write.cluster != self.board.view.load().written.cluster => {

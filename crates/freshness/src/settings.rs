@@ -44,7 +44,8 @@ impl Default for Settings {
 
 impl Settings {
     pub(crate) fn check(&self) -> Result<(), StartError> {
-        let (millisecond, seconds) = (Duration::from_millis(1), Duration::from_secs);
+        let millisecond = Duration::from_millis(1);
+        let seconds = Duration::from_secs;
         within(
             "poll_interval",
             self.poll_interval,
@@ -64,13 +65,14 @@ pub(crate) fn within<T: PartialOrd + Copy + std::fmt::Debug>(
     least: T,
     most: T,
 ) -> Result<(), StartError> {
-    match (least..=most).contains(&value) {
-        true => Ok(()),
-        false => Err(StartError::Setting {
+    if (least..=most).contains(&value) {
+        Ok(())
+    } else {
+        Err(StartError::Setting {
             name,
             value: format!("{value:?}"),
             range: format!("{least:?} to {most:?}"),
-        }),
+        })
     }
 }
 

@@ -78,7 +78,8 @@ impl Token {
 
     /// Returns the value of a `Set-Cookie` header for a site without HTTPS.
     pub fn insecure_cookie(&self) -> String {
-        let (name, seconds) = (Self::NAME, Self::LIFETIME.as_secs());
+        let name = Self::NAME;
+        let seconds = Self::LIFETIME.as_secs();
         format!("{name}={self}; Max-Age={seconds}; Path=/; HttpOnly; SameSite=Lax")
     }
 
@@ -93,7 +94,9 @@ impl fmt::Display for Token {
         let Ok(SignedPosition { position, tag }) = &self.0 else {
             return f.write_str("unknown");
         };
-        let (cluster, timeline, lsn) = (position.cluster, position.timeline, position.lsn);
+        let cluster = position.cluster;
+        let timeline = position.timeline;
+        let lsn = position.lsn;
         let tag = HEX.encode(tag);
         write!(f, "1.{cluster:016x}.{timeline:08x}.{lsn:016x}.{tag}")
     }
@@ -199,9 +202,10 @@ mod tests {
             assert_eq!(verified(Token::parse(&TEXT[..at])), Err(Doubt::Unreadable));
             let other = if digit == '0' { '1' } else { '0' };
             let changed = format!("{}{other}{}", &TEXT[..at], &TEXT[at + 1..]);
-            let doubt = match at == 0 || digit == '.' {
-                true => Doubt::Unreadable,
-                false => Doubt::Forged,
+            let doubt = if at == 0 || digit == '.' {
+                Doubt::Unreadable
+            } else {
+                Doubt::Forged
             };
             assert_eq!(verified(Token::parse(&changed)), Err(doubt), "{changed}");
         }

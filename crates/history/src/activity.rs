@@ -212,9 +212,10 @@ impl Tally {
             | StepKind::Filtered
             | StepKind::Rerouted => return,
         };
-        let (owner, offset) = match step.is_owned {
-            true => (tenant, 0),
-            false => ("", measure::GLOBAL),
+        let (owner, offset) = if step.is_owned {
+            (tenant, 0)
+        } else {
+            ("", measure::GLOBAL)
         };
         update(&mut self.0, tenant, |tally| {
             tally.count(at, measure + offset);

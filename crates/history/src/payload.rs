@@ -42,9 +42,10 @@ pub(crate) struct Encoder(zstd::bulk::Compressor<'static>);
 
 impl Encoder {
     pub fn new(schema_version: i64) -> Result<Self> {
-        let dictionary = match schema_version >= DICTIONARY_SINCE {
-            true => DICTIONARY,
-            false => "",
+        let dictionary = if schema_version >= DICTIONARY_SINCE {
+            DICTIONARY
+        } else {
+            ""
         };
         zstd::bulk::Compressor::with_dictionary(ZSTD_LEVEL, dictionary.as_bytes())
             .and_then(|mut compressor| {
@@ -117,9 +118,10 @@ fn decompress(frame: &[u8]) -> std::io::Result<Vec<u8>> {
 
 /// Returns the message without its body, and the request's body.
 pub(crate) fn split(stored: &[u8]) -> Result<(Message, Vec<u8>)> {
-    let plain = match stored.starts_with(&ZSTD_MAGIC) {
-        true => decompress(stored).ok(),
-        false => lz4_flex::block::decompress_size_prepended(stored).ok(),
+    let plain = if stored.starts_with(&ZSTD_MAGIC) {
+        decompress(stored).ok()
+    } else {
+        lz4_flex::block::decompress_size_prepended(stored).ok()
     };
     let mut plain = plain.ok_or(HistoryError::Damaged)?;
     let end = plain
@@ -149,7 +151,8 @@ pub(crate) fn message(stored: &[u8]) -> Result<Message> {
 pub(crate) fn decode(stored: &[u8]) -> Result<(Payload, Signatures)> {
     let (message, body) = split(stored)?;
     let event = Received::read(&message).map_err(|_| HistoryError::Damaged)?;
-    let (context, kept) = (&event.context, KeptNames::of(&message));
+    let context = &event.context;
+    let kept = KeptNames::of(&message);
     let mut signatures = Signatures::default();
     let mut shown = |name: &str, value: &str| {
         if kept.is_signature(name) {

@@ -165,7 +165,8 @@ impl Recorder {
     }
 
     fn set_target(&self, target: Option<Target>) {
-        let (state, shared) = (&*self.0, &self.0.shared);
+        let state = &*self.0;
+        let shared = &self.0.shared;
         if target.is_some() && !state.has_writer.swap(true, Relaxed) {
             let writer = writer::Writer::new(Arc::clone(shared));
             if let Err(error) = std::thread::Builder::new()
@@ -217,7 +218,8 @@ impl Recorder {
 
     /// Adds a record of the time `at` to the gap.
     fn count_lost(&self, at: Option<u64>) {
-        let (shared, now) = (&self.0.shared, self.0.shared.clock.wall_ms());
+        let shared = &self.0.shared;
+        let now = self.0.shared.clock.wall_ms();
         shared.buffer().extend_gap(at.unwrap_or(now), now, 1);
         shared.metrics.lost.inc();
     }
@@ -305,7 +307,8 @@ impl Recorder {
         if !self.is_enabled() || shared.progress.borrow().is_behind {
             return;
         }
-        let (target, mut progress) = (self.hurry(), shared.progress.subscribe());
+        let target = self.hurry();
+        let mut progress = shared.progress.subscribe();
         let stored =
             progress.wait_for(|progress| progress.finished >= target || progress.is_behind);
         if timeout(FLUSH_TIMEOUT, stored).await.is_err() {
@@ -326,11 +329,10 @@ impl Recorder {
         }
         self.close_pointers().await;
         let shared = &self.0.shared;
-        let (target, mut progress) = (self.hurry(), shared.progress.subscribe());
-        let (flushes, deadline) = (
-            progress.borrow().count_flushes,
-            Instant::now() + CLOSE_TIMEOUT,
-        );
+        let target = self.hurry();
+        let mut progress = shared.progress.subscribe();
+        let flushes = progress.borrow().count_flushes;
+        let deadline = Instant::now() + CLOSE_TIMEOUT;
         shared.buffer().are_counts_due = true;
         shared.wake.notify_one();
         let stored =
@@ -345,10 +347,8 @@ impl Recorder {
         } else {
             let unwritten = target.saturating_sub(shared.progress.borrow().finished);
             let gap = shared.buffer().unstored_gap().map(|(_, gap)| gap);
-            let (lost, since_ms) = (
-                unwritten + gap.map_or(0, |gap| gap.lost),
-                gap.map(|gap| gap.from),
-            );
+            let lost = unwritten + gap.map_or(0, |gap| gap.lost);
+            let since_ms = gap.map(|gap| gap.from);
             tracing::error!(
                 lost,
                 since_ms,

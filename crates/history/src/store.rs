@@ -168,7 +168,8 @@ impl HistoryStore {
         access: Access,
         mut work: impl FnMut(&mut dyn Database, &Partitions) -> Result<T>,
     ) -> Result<T> {
-        let (database, mut missing) = (&mut *self.database, None);
+        let database = &mut *self.database;
+        let mut missing = None;
         loop {
             database.begin(access)?;
             let partitions = Partitions::read(database)?;
@@ -198,7 +199,8 @@ impl HistoryStore {
     /// Creates a store of schema version 1 with one event, whose payload is compressed with LZ4.
     pub(crate) fn create_version_1(location: &Location, record: &crate::Record, now: u64) {
         let mut store = Self::connect(location, true, RECORDER_TIMEOUT).unwrap();
-        let (database, partition) = (&mut *store.database, Scope::Partition(1));
+        let database = &mut *store.database;
+        let partition = Scope::Partition(1);
         database.begin(Access::Exclusive).unwrap();
         database.create(Scope::Catalog, MIGRATIONS[0]).unwrap();
         database

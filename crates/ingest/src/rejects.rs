@@ -263,7 +263,9 @@ impl RejectLog {
     /// Adds the body's digest to a record, and then passes the record to the history. A large body is hashed on another
     /// thread, and is skipped if the rate limit is exceeded.
     fn hash(&self, reject: &Arc<RejectedDelivery>, body: &Bytes) {
-        let (hashed, body, history) = (Arc::clone(reject), body.clone(), self.history.clone());
+        let hashed = Arc::clone(reject);
+        let body = body.clone();
+        let history = self.history.clone();
         let size = body.len();
         let hash = move || {
             if let Some(request) = &hashed.request {

@@ -363,7 +363,8 @@ mod tests {
 
     #[test]
     fn a_source_spills_until_its_drain_has_caught_up_and_a_group_until_it_is_empty() {
-        let (index, t) = (SpillIndex::default(), names("t"));
+        let index = SpillIndex::default();
+        let t = names("t");
         let blocked = |now| ["a", "b"].map(|group| index.blocks((&t.0, &t.1), group, now));
         assert!(write(&index, "other", entry(1, "a")));
         assert_eq!(blocked(10), [false, false]);
@@ -380,7 +381,8 @@ mod tests {
 
     #[test]
     fn a_stuck_group_leaves_room_for_the_others_until_its_first_entry_is_gone() {
-        let (index, t) = (SpillIndex::default(), names("t"));
+        let index = SpillIndex::default();
+        let t = names("t");
         let all = [entry(1, "a"), entry(2, "a"), entry(3, "a"), entry(4, "b")];
         let listed = all.map(|entry| ListedObject {
             key: entry.key(&t),
@@ -394,7 +396,8 @@ mod tests {
 
     #[test]
     fn the_entries_of_other_gateways_count_once_against_the_limit_and_block_nothing() {
-        let (index, t) = (SpillIndex::default(), names("t"));
+        let index = SpillIndex::default();
+        let t = names("t");
         let keys = [20, 10, 30]
             .map(|at| entry(at, "a").key(&t))
             .into_iter()

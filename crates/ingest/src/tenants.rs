@@ -89,9 +89,10 @@ impl Tenants {
                 self.with_client_certificate.1 + count_client_certificates(sources)
                     - count_client_certificates(self.managed(tenant)),
             ),
-            managed: match sources.is_empty() {
-                true => self.managed.remove(tenant),
-                false => self.managed.insert(tenant.clone(), by_name.collect()),
+            managed: if sources.is_empty() {
+                self.managed.remove(tenant)
+            } else {
+                self.managed.insert(tenant.clone(), by_name.collect())
             },
         }
     }

@@ -119,7 +119,8 @@ pub fn source(
     telemetry: &Telemetry,
     (policy, identity): (SourcePolicy, IdentityRules),
 ) -> Source {
-    let (tenant, name) = (Name::new(tenant).unwrap(), Name::new("s").unwrap());
+    let tenant = Name::new(tenant).unwrap();
+    let name = Name::new("s").unwrap();
     Source {
         quota: Arc::default(),
         metrics: telemetry.source(&tenant, &name),

@@ -112,8 +112,9 @@ fn read(response: &MetadataResponse, name: &str) -> Result<Leaders, ProduceError
             })
         });
     }
-    match leaders.is_empty() {
-        true => Err(incomplete()),
-        false => Ok(leaders.into()),
+    if leaders.is_empty() {
+        Err(incomplete())
+    } else {
+        Ok(leaders.into())
     }
 }

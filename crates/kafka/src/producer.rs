@@ -63,7 +63,8 @@ impl Producer {
     /// does not check the permission to write.
     pub async fn check(&self) -> Result<(), ProduceError> {
         self.bounded(async {
-            let (leaders, mut checked) = (self.refresh().await?, HashSet::new());
+            let leaders = self.refresh().await?;
+            let mut checked = HashSet::new();
             for index in 0..leaders.len() {
                 let address = self.leader(&leaders, index)?;
                 if checked.insert(address) {

@@ -96,7 +96,8 @@ impl BrokerSender {
                     continue;
                 }
             };
-            let (mut batches, mut bytes) = (Batches::new(), 0);
+            let mut batches = Batches::new();
+            let mut bytes = 0;
             while let Some(queued) = next {
                 bytes += queued.record.upgrade().map_or(0, |record| record.size());
                 batches.entry(queued.partition).or_default().push(queued);
@@ -133,7 +134,8 @@ impl BrokerSender {
 
     /// `throttle_time_ms` is ignored: the records are stored, and the broker itself delays the connection's next request.
     async fn exchange(&mut self, batches: &Batches) -> Result<ProduceResponse, ProduceError> {
-        let (address, settings) = (&self.address, &*self.settings);
+        let address = &self.address;
+        let settings = &*self.settings;
         let (mut connection, expiry) = match self.connection.take() {
             Some((connection, expiry)) if Instant::now() < expiry => (connection, expiry),
             _ => {

@@ -102,7 +102,8 @@ async fn new_leaders_closed_connections_and_throttling_cause_no_failure_or_copy(
 /// Two clusters stand for two brokers that disagree.
 #[tokio::test]
 async fn a_broker_with_old_metadata_is_not_asked_twice_in_a_row() {
-    let (stale, current) = (Kafka::start().unwrap(), Kafka::start().unwrap());
+    let stale = Kafka::start().unwrap();
+    let current = Kafka::start().unwrap();
     stale.control("topic-error 3").unwrap();
     let producer = Producer::new(ProducerSettings {
         brokers: [&stale, &current]

@@ -108,9 +108,10 @@ impl<B: Backend> AdminHandler<B> {
         let mut text = self.gateway.telemetry.encode();
         if let Some(worker) = self.worker.get() {
             text.truncate(text.trim_end_matches("# EOF\n").len());
-            text.push_str(&match self.gateway.telemetry.shows_idle() {
-                true => worker.metrics(),
-                false => worker.metrics_without_idle(),
+            text.push_str(&if self.gateway.telemetry.shows_idle() {
+                worker.metrics()
+            } else {
+                worker.metrics_without_idle()
             });
         }
         admin::metrics(text)
@@ -137,7 +138,8 @@ impl<B: Backend> AdminHandler<B> {
     /// Responds to `/readyz`. The response includes details only if `tells` is true, which means that the client is
     /// authorized.
     fn readyz(&self, tells: bool) -> Response<Full<Bytes>> {
-        let ((ready, troubles), worker) = (self.health(), self.worker.get());
+        let (ready, troubles) = self.health();
+        let worker = self.worker.get();
         let tenants = self.gateway.tenants.load();
         let unavailable: Vec<_> = tenants
             .sources()
@@ -264,7 +266,8 @@ impl<B: Backend> RequestHandler for AdminHandler<B> {
             let answer = self.worker_command(&head, body).await;
             return closing(answer.map(UnsyncBoxBody::new), head.version, true);
         }
-        let (version, is_unread) = (head.version, !body.is_end_stream());
+        let version = head.version;
+        let is_unread = !body.is_end_stream();
         let answer = if head.uri.path() == backup::PATH {
             self.backup(&head).await
         } else {
@@ -360,7 +363,8 @@ impl<B: Backend> AdminHandler<B> {
         uri: &Uri,
         answer: fn(&Self, Query<'_>) -> Response<Full<Bytes>>,
     ) -> Response<Full<Bytes>> {
-        let (admin, query) = (Arc::clone(self), uri.query().unwrap_or_default().to_owned());
+        let admin = Arc::clone(self);
+        let query = uri.query().unwrap_or_default().to_owned();
         let answered = tokio::task::spawn_blocking(move || answer(&admin, Query(&query))).await;
         let failed = StatusCode::INTERNAL_SERVER_ERROR;
         answered.unwrap_or_else(|_| admin::text(failed, "failed\n"))

@@ -17,7 +17,8 @@ impl RequestHandler for Console {
         request: Request<Incoming>,
         connection: &ConnectionInfo,
     ) -> Response<ApiBody> {
-        let (version, has_body) = (request.version(), !request.body().is_end_stream());
+        let version = request.version();
+        let has_body = !request.body().is_end_stream();
         let response = self.respond(request, connection.peer).await;
         // A request may be rejected before its body has been read.
         let is_unread = has_body && !response.status().is_success();

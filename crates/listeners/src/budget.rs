@@ -154,7 +154,8 @@ impl BudgetShare {
         // Further ones are HTTP/2 streams, each of which buffers its flow control window while it waits.
         (is_first || (!self.is_crowded() && self.grow_to(self.bytes + STREAM_WINDOW as usize)))
             .then_some(())?;
-        let ([all, source, _], most) = (&self.parts, self.budget.most);
+        let [all, source, _] = &self.parts;
+        let most = self.budget.most;
         let acquire = |account: &MemoryAccount, limit: usize| {
             let room = account
                 .large

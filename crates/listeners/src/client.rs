@@ -134,11 +134,12 @@ pub async fn deliver(
 ) -> Result<BufferedResponse, ClientError> {
     let mut request = Request::builder().method(method).uri(target);
     for (name, value) in headers {
-        request = match name == http::header::CONTENT_LENGTH {
+        request = if name == http::header::CONTENT_LENGTH {
             // Use the actual length. The body may have been edited, or may have arrived chunked with a wrong
             // `Content-Length`.
-            true => request.header(name, body.len()),
-            false => request.header(name, value),
+            request.header(name, body.len())
+        } else {
+            request.header(name, value)
         };
     }
     send_to(ListenerKind::Ingress, to, request, body).await

@@ -92,9 +92,10 @@ impl CloseCause {
     /// disconnected.
     fn of(error: &(dyn Error + 'static)) -> Option<Self> {
         if let Some(error) = error.downcast_ref::<hyper::Error>() {
-            return match error.is_parse_too_large() {
-                true => Some(Self::LargeHead),
-                false => error.is_parse().then_some(Self::NotHttp),
+            return if error.is_parse_too_large() {
+                Some(Self::LargeHead)
+            } else {
+                error.is_parse().then_some(Self::NotHttp)
             };
         }
         if let Some(error) = error.downcast_ref::<std::io::Error>() {

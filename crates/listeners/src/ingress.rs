@@ -177,7 +177,8 @@ impl<B: Backend> Ingress<B> {
         (id, begun): (uuid::Uuid, Instant),
         (connection, sender): (&ConnectionInfo, Sender),
     ) -> (HttpResponse, bool) {
-        let (arrived, received_at) = (Instant::now(), self.gateway.clock.wall_ms());
+        let arrived = Instant::now();
+        let received_at = self.gateway.clock.wall_ms();
         let (head, body) = request.into_parts();
         let span = root_span(id, source, &head, sender);
         let announced = body.size_hint().exact();
@@ -209,7 +210,8 @@ impl<B: Backend> Ingress<B> {
             }
             Err(unread) => self.refuse_unread(&unread, source, &head, announced, (id, received_at)),
         };
-        let (label, took) = (outcome.label(), begun.elapsed());
+        let label = outcome.label();
+        let took = begun.elapsed();
         source.metrics.ended(label);
         self.gateway.telemetry.answered(took);
         failpoint::here(failpoint::BEFORE_ANSWER);
@@ -322,11 +324,14 @@ impl<B: Backend> RequestHandler for Ingress<B> {
         request: Request<Incoming>,
         connection: &ConnectionInfo,
     ) -> Response<ResponseBody> {
-        let (id, begun) = (uuid::Uuid::now_v7(), Instant::now());
-        let (version, has_body) = (request.version(), !request.body().is_end_stream());
-        let sender = match connection.is_trusted {
-            true => self.proxies.sender(connection.peer, request.headers()),
-            false => Sender::Known(connection.peer),
+        let id = uuid::Uuid::now_v7();
+        let begun = Instant::now();
+        let version = request.version();
+        let has_body = !request.body().is_end_stream();
+        let sender = if connection.is_trusted {
+            self.proxies.sender(connection.peer, request.headers())
+        } else {
+            Sender::Known(connection.peer)
         };
         let found = match self.find(request.uri().path()) {
             Some(found) => Ok(found),

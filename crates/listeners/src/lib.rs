@@ -223,7 +223,8 @@ pub async fn serve<H: RequestHandler>(
         };
         match accepted {
             Ok(Some((stream, mut from, places))) => {
-                let (server, handler) = (Arc::clone(&server), Arc::clone(&handler));
+                let server = Arc::clone(&server);
+                let handler = Arc::clone(&handler);
                 let ended = ended.clone();
                 let open = server.connections.open();
                 tokio::spawn(async move {
@@ -337,8 +338,8 @@ impl ConnectionServer {
         let header_timeout = self.limits.header_timeout;
         // A response is one small write, so Nagle's algorithm would only delay it.
         stream.set_nodelay(true)?;
-        let (mut is_trusted, mut _slot) =
-            (self.proxies.ranges.contains(from.ip()), PeerSlot::default());
+        let mut is_trusted = self.proxies.ranges.contains(from.ip());
+        let mut _slot = PeerSlot::default();
         if is_trusted && self.proxies.proxy_protocol {
             let client = tokio::select! {
                 read = timeout(header_timeout, proxy_protocol::read(&mut stream)) => read.unwrap_or(Err(ProxyHeaderError::Incomplete))?,
@@ -388,10 +389,12 @@ impl ConnectionServer {
         ended: watch::Receiver<()>,
     ) -> Result<(), ConnectionError> {
         activity.rests();
-        let (peer, running) = (Arc::new(peer), Arc::clone(activity));
+        let peer = Arc::new(peer);
+        let running = Arc::clone(activity);
         let info = Arc::clone(&peer);
         let service = service_fn(move |request: Request<Incoming>| {
-            let (handler, peer) = (Arc::clone(&handler), Arc::clone(&peer));
+            let handler = Arc::clone(&handler);
+            let peer = Arc::clone(&peer);
             let at_work = running.begins();
             // hyper reserves room for this future in each connection, also while it is idle.
             Box::pin(async move {

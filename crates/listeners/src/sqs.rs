@@ -199,7 +199,8 @@ impl<C: Consume> RequestHandler for SqsHandler<C> {
                 !body.is_end_stream(),
             );
         }
-        let (version, reads_xml) = (head.version, query_protocol::is_used_by(&head));
+        let version = head.version;
+        let reads_xml = query_protocol::is_used_by(&head);
         match self.answer(head, body).await {
             Ok(answer) => json(&answer),
             // After an error, the request body may be unread.

@@ -402,13 +402,11 @@ struct PemFiles {
 
 impl PemFiles {
     fn load(self) -> Result<ListenerTls, hookgate_tls::CertificateError> {
-        let (files, tls) = (
-            hookgate_tls::CertificateFiles {
-                certificate: reference(self.certificate),
-                key: reference(self.key),
-            },
-            ListenerTls::default(),
-        );
+        let files = hookgate_tls::CertificateFiles {
+            certificate: reference(self.certificate),
+            key: reference(self.key),
+        };
+        let tls = ListenerTls::default();
         tls.set_certificates(vec![files.load(&ProcessEnvironment)?]);
         Ok(tls)
     }

@@ -27,7 +27,8 @@ impl Received<'_> {
     /// Values copied from the provider's request are passed through unchanged and may not be valid header values.
     pub fn headers(&self) -> impl Iterator<Item = (&'static str, Cow<'_, str>)> {
         let encoded = |text| Some(header_text(text));
-        let (context, flags) = (&self.context, &self.context.flags);
+        let context = &self.context;
+        let flags = &self.context.flags;
         let path = Some(&*context.path).filter(|path| !path.is_empty());
         [
             (attribute::SPECVERSION, Some("1.0".into())),

@@ -177,7 +177,8 @@ mod tests {
 
     #[test]
     fn an_identity_comes_back_from_its_text() {
-        let (id, fingerprint) = (EventId::new("a.b").unwrap(), Fingerprint([7; 32]));
+        let id = EventId::new("a.b").unwrap();
+        let fingerprint = Fingerprint([7; 32]);
         for identity in [
             Identity::Id(id.clone()),
             Identity::Distinct(id, fingerprint),

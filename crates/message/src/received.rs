@@ -113,7 +113,9 @@ impl Received<'_> {
         if !self.context.effect.is_empty() {
             return Cow::Borrowed(&self.context.effect);
         }
-        let (tenant, source, id) = (self.tenant, self.source, self.id);
+        let tenant = self.tenant;
+        let source = self.source;
+        let id = self.id;
         format!("/{tenant}/{source}/{id}~{}", self.context.generation).into()
     }
 }
@@ -242,12 +244,13 @@ mod tests {
                  the consumer",
             ),
         ] {
-            let attributes = good()
-                .into_iter()
-                .filter_map(|(found, was)| match found == name {
-                    true => value.map(|value| (found, value)),
-                    false => Some((found, was)),
-                });
+            let attributes = good().into_iter().filter_map(|(found, was)| {
+                if found == name {
+                    value.map(|value| (found, value))
+                } else {
+                    Some((found, was))
+                }
+            });
             let message = message(&attributes.collect::<Vec<_>>());
             assert_eq!(Received::read(&message).unwrap_err().to_string(), why);
         }

@@ -27,9 +27,10 @@ pub fn connectable(listener: SocketAddr) -> SocketAddr {
         SocketAddr::V4(_) => Ipv4Addr::LOCALHOST.into(),
         SocketAddr::V6(_) => Ipv6Addr::LOCALHOST.into(),
     };
-    match listener.ip().is_unspecified() {
-        true => SocketAddr::new(address, listener.port()),
-        false => listener,
+    if listener.ip().is_unspecified() {
+        SocketAddr::new(address, listener.port())
+    } else {
+        listener
     }
 }
 
@@ -169,7 +170,8 @@ impl Service<Name> for FilteringResolver {
             .overrides
             .get(&name.as_str().to_ascii_lowercase())
             .copied();
-        let (allow_private, rejection) = (self.allow_private, self.rejection);
+        let allow_private = self.allow_private;
+        let rejection = self.rejection;
         Box::pin(async move {
             if let Some(address) = fixed {
                 return Ok(vec![address].into_iter());

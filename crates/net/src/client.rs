@@ -42,9 +42,10 @@ impl ClientOptions {
     pub fn build<B: Body<Data: Send> + Send>(self, resolver: FilteringResolver) -> PooledClient<B> {
         let connector = Connector::new(&self, resolver);
         let https = HttpsConnectorBuilder::new().with_tls_config(self.tls);
-        let https = match self.https_only {
-            true => https.https_only(),
-            false => https.https_or_http(),
+        let https = if self.https_only {
+            https.https_only()
+        } else {
+            https.https_or_http()
         };
         let client = Client::builder(TokioExecutor::new())
             .pool_timer(TokioTimer::new())
@@ -128,9 +129,10 @@ impl FailedStep {
                 None => {}
             }
         }
-        match error.is_connect() {
-            true => Self::Connect,
-            false => Self::Exchange,
+        if error.is_connect() {
+            Self::Connect
+        } else {
+            Self::Exchange
         }
     }
 }

@@ -67,9 +67,10 @@ impl Forwarding {
             RequestMode::Post => (Method::POST, base.clone(), &[]),
             RequestMode::Original => {
                 let joined = target::join(base, &context.path, context.query.as_deref())?;
-                let omitted = match joined.has_whole_query {
-                    true => &[header::METHOD, header::PATH, header::QUERY][..],
-                    false => &[header::METHOD, header::PATH],
+                let omitted = if joined.has_whole_query {
+                    &[header::METHOD, header::PATH, header::QUERY][..]
+                } else {
+                    &[header::METHOD, header::PATH]
                 };
                 (method(context.method.as_deref())?, joined.target, omitted)
             }

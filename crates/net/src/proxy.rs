@@ -165,7 +165,8 @@ fn variable(name: &str, environment: &impl Environment) -> Option<(String, Strin
 /// Returns `text` if it is a valid proxy URL. The matcher would silently ignore any other value.
 fn checked(text: &str) -> Option<String> {
     let url: Uri = text.parse().ok()?;
-    let (authority, host) = (url.authority()?.as_str(), url.host()?);
+    let authority = url.authority()?.as_str();
+    let host = url.host()?;
     let is_valid = url.scheme_str() == Some("http")
         && !host.is_empty()
         && authority.matches('@').count() <= 1

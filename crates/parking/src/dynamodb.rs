@@ -321,7 +321,8 @@ impl ParkedStore for DynamoParking {
     }
 
     async fn record_failure(&self, parked: &ParkedEvent) -> Result<(), ParkingError> {
-        let (group, sequence) = (parked.event.group(), &parked.event.sequence);
+        let group = parked.event.group();
+        let sequence = &parked.event.sequence;
         let event = self.update(
             event_at(group, sequence),
             "SET #state = :state",
@@ -405,7 +406,8 @@ impl ParkedStore for DynamoParking {
         // `!` sorts before every character of a sequence number, and `$` sorts after `#`.
         let query = self.range(group, &format!("e#{}!", after.unwrap_or_default()), "e$");
         for _ in 0..ROUNDS {
-            let (heads, mut events) = (self.items(query.clone(), limit).await?, Vec::new());
+            let heads = self.items(query.clone(), limit).await?;
+            let mut events = Vec::new();
             for head in &heads {
                 events.extend(self.parked(group, head).await?);
             }

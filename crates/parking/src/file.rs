@@ -97,9 +97,12 @@ impl FileParking {
     ) -> Result<T, ParkingError> {
         let database = Arc::clone(&self.file);
         let ran = tokio::task::spawn_blocking(move || run(&database)).await;
-        ran.unwrap_or_else(|error| match error.is_panic() {
-            true => Err(damaged_page()),
-            false => Err(ParkingError::Database(error.to_string())),
+        ran.unwrap_or_else(|error| {
+            if error.is_panic() {
+                Err(damaged_page())
+            } else {
+                Err(ParkingError::Database(error.to_string()))
+            }
         })
     }
 
@@ -178,7 +181,8 @@ impl ParkedStore for FileParking {
     }
 
     async fn remove_event(&self, group: &str, sequence: &str) -> Result<bool, ParkingError> {
-        let (group, sequence) = (group.to_owned(), sequence.to_owned());
+        let group = group.to_owned();
+        let sequence = sequence.to_owned();
         self.write(move |tables| tables.finish(&group, &sequence))
             .await
     }
@@ -198,7 +202,8 @@ impl ParkedStore for FileParking {
     }
 
     async fn write_progress(&self, known_by: &str, done: &[String]) -> Result<(), ParkingError> {
-        let (known_by, done) = (known_by.to_owned(), done.to_vec());
+        let known_by = known_by.to_owned();
+        let done = done.to_vec();
         self.write(move |tables| tables.progress(&known_by, &done))
             .await
     }
@@ -248,9 +253,11 @@ impl ParkedStore for FileParking {
         after: Option<&str>,
         limit: usize,
     ) -> Result<Vec<ParkedEvent>, ParkingError> {
-        let (group, after) = (group.to_owned(), after.unwrap_or_default().to_owned());
+        let group = group.to_owned();
+        let after = after.unwrap_or_default().to_owned();
         self.read(move |transaction| {
-            let (events, next_group) = (transaction.open_table(EVENTS)?, format!("{group}\0"));
+            let events = transaction.open_table(EVENTS)?;
+            let next_group = format!("{group}\0");
             let range = (Excluded((&*group, &*after)), Excluded((&*next_group, "")));
             let page = events.range(range)?.take(limit);
             page.map(|row| {

@@ -79,9 +79,10 @@ fn number(value: impl TryInto<i64>) -> i64 {
 
 fn key(row: &Row) -> Result<Key, ParkingError> {
     Ok(Key {
-        state: match row.try_get("is_retried")? {
-            true => KeyState::Retry,
-            false => KeyState::Parked,
+        state: if row.try_get("is_retried")? {
+            KeyState::Retry
+        } else {
+            KeyState::Parked
         },
         since: row.try_get::<_, i64>("since")?.unsigned_abs(),
         rate: u32::try_from(row.try_get::<_, i64>("rate")?).unwrap_or(u32::MAX),
@@ -125,8 +126,10 @@ async fn add(session: &Session<'_>, mut parked: ParkedEvent) -> Result<bool, Par
     let add = "
             WITH added AS (INSERT INTO {schema}.parked_events VALUES ($1, $2, $3, $4, $5::json))
             UPDATE {schema}.parked_keys SET events = events + 1 WHERE key = $1";
-    let (event, record) = (&parked.event, checksum::encode(&parked, None)?);
-    let (group, effect) = (event.group(), event.known_by());
+    let event = &parked.event;
+    let record = checksum::encode(&parked, None)?;
+    let group = event.group();
+    let effect = event.known_by();
     session
         .rows(
             add,
@@ -154,9 +157,10 @@ async fn finish(session: &Session<'_>, group: &str, sequence: &str) -> Result<bo
         return Ok(false);
     };
     let effect = removed.try_get(0)?;
-    match removed.try_get(1)? {
-        true => delete_progress(session, effect).await?,
-        false => write_progress(session, effect, &[FINISHED.to_owned()]).await?,
+    if removed.try_get(1)? {
+        delete_progress(session, effect).await?
+    } else {
+        write_progress(session, effect, &[FINISHED.to_owned()]).await?
     }
     let count = "UPDATE {schema}.parked_keys SET events = events - 1 WHERE key = $1 AND events > 1 RETURNING 1";
     if session.any(count, &[&group]).await? {
@@ -190,7 +194,8 @@ async fn delete_progress(session: &Session<'_>, known_by: &str) -> Result<(), Pa
 #[async_trait]
 impl ParkedStore for PostgresParking {
     async fn park_event(&self, parked: &ParkedEvent, now: u64) -> Result<(), ParkingError> {
-        let (session, group) = (self.begin().await?, parked.event.group());
+        let session = self.begin().await?;
+        let group = parked.event.group();
         // If the key already exists, the no-op update locks its row.
         let key = "
             INSERT INTO {schema}.parked_keys (key, since) VALUES ($1, $2) ON CONFLICT (key) DO UPDATE SET key = $1";
@@ -223,11 +228,9 @@ impl ParkedStore for PostgresParking {
             UPDATE {schema}.parked_keys SET taken_by = $2, taken_until = $3 + $4
             WHERE key = $1 AND is_retried AND (taken_by IS NULL OR taken_by = $2 OR taken_until < $3 OR taken_until > $5) RETURNING *";
         let latest = number(now + MAX_LEASE_AHEAD);
-        let (session, now, lasts) = (
-            self.begin().await?,
-            number(now),
-            number(lease_duration().as_millis()),
-        );
+        let session = self.begin().await?;
+        let now = number(now);
+        let lasts = number(lease_duration().as_millis());
         let taken = session
             .rows(take, &[&group, &self.worker, &now, &lasts, &latest])
             .await?;
@@ -241,7 +244,8 @@ impl ParkedStore for PostgresParking {
     }
 
     async fn mark_acknowledged(&self, event: &Event) -> Result<(), ParkingError> {
-        let (session, group) = (self.begin().await?, event.group());
+        let session = self.begin().await?;
+        let group = event.group();
         lock(&session, group).await?;
         if let (sequence, true) = find_position(&session, event).await? {
             let note = "UPDATE {schema}.parked_events SET acknowledged = true WHERE key = $1 AND sequence = $2";
@@ -254,8 +258,10 @@ impl ParkedStore for PostgresParking {
     }
 
     async fn record_failure(&self, parked: &ParkedEvent) -> Result<(), ParkingError> {
-        let (event, record) = (&parked.event, checksum::encode(parked, None)?);
-        let (session, group) = (self.begin().await?, event.group());
+        let event = &parked.event;
+        let record = checksum::encode(parked, None)?;
+        let session = self.begin().await?;
+        let group = event.group();
         lock(&session, group).await?;
         let note = "
             UPDATE {schema}.parked_events SET record = $3::json WHERE key = $1 AND sequence = $2 RETURNING 1";
@@ -352,7 +358,8 @@ impl ParkedStore for PostgresParking {
     }
 
     async fn change_for_all(&self, change: &Change) -> Result<(), ParkingError> {
-        let (session, rate) = (self.begin().await?, number(change.audit.rate));
+        let session = self.begin().await?;
+        let rate = number(change.audit.rate);
         let set = "UPDATE {schema}.parked_keys SET is_retried = $2, rate = $3, shares_rate = $4 WHERE key = $1";
         for step in &change.steps {
             for sequence in &step.remove {

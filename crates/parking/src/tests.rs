@@ -110,7 +110,8 @@ async fn later_events_of_a_parked_key_follow_it_once_and_in_order(parking: &impl
 }
 
 async fn a_key_is_unparked_with_its_last_event_and_not_before(parking: &impl Parking) {
-    let (one, two) = (sample("a", "a1", 1), sample("a", "a2", 2));
+    let one = sample("a", "a1", 1);
+    let two = sample("a", "a2", 2);
     parking.park(&failed(one.clone()), NOON).await.unwrap();
     assert!(parking.follow(&two, NOON).await.unwrap());
     assert!(!parking.finish("a", &one.sequence).await.unwrap());
@@ -125,7 +126,8 @@ async fn a_key_is_unparked_with_its_last_event_and_not_before(parking: &impl Par
 /// Sequence numbers repeat after the queue has been recreated.
 async fn another_event_with_the_same_sequence_is_kept_too(parking: &impl Parking) {
     fill(parking, "a", 1).await;
-    let (second, third) = (sample("a", "second", 0), sample("a", "third", 0));
+    let second = sample("a", "second", 0);
+    let third = sample("a", "third", 0);
     for _ in 0..2 {
         assert!(parking.follow(&second, NOON).await.unwrap());
         parking.park(&failed(third.clone()), NOON).await.unwrap();
@@ -171,7 +173,8 @@ async fn a_key_is_emptied_while_its_events_keep_coming(parking: &impl Parking) {
 }
 
 async fn an_event_that_left_is_remembered_until_its_message_is_deleted(parking: &impl Parking) {
-    let (first, second) = (sample("a", "a1", 1), sample("a", "a2", 2));
+    let first = sample("a", "a1", 1);
+    let second = sample("a", "a2", 2);
     parking.park(&failed(first.clone()), NOON).await.unwrap();
     assert!(parking.follow(&second, NOON).await.unwrap());
     parking.acknowledged(&second).await.unwrap();
@@ -253,7 +256,8 @@ async fn the_largest_events_come_back_as_they_were(parking: &impl Parking) {
 }
 
 async fn progress_made_before_a_key_was_parked_is_kept_with_its_event(parking: &impl Parking) {
-    let (poison, other) = (sample("a", "a1", 1), sample("a", "a2", 2));
+    let poison = sample("a", "a1", 1);
+    let other = sample("a", "a2", 2);
     parking.park(&failed(poison), NOON).await.unwrap();
     let done = ["first".to_owned()];
     parking.progress(other.known_by(), &done).await.unwrap();
@@ -289,7 +293,8 @@ async fn a_key_is_parked_only_once_a_synchronous_standby_has_it() {
     let lone = "synchronous_commit = off\nsynchronous_standby_names = '*'";
     let server = hookgate_backends::postgres::Postgres::start(lone, &[]).unwrap();
     let (sql, settings) = hookgate_postgres::testing::migrated_at(&server).await;
-    let (parking, event) = (PostgresParking::new(settings), failed(sample("a", "a1", 1)));
+    let parking = PostgresParking::new(settings);
+    let event = failed(sample("a", "a1", 1));
     let mut parked = Box::pin(parking.park(&event, NOON));
     let waits = "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'SyncRep'";
     tokio::select! {

@@ -76,11 +76,9 @@ impl Directory {
         key: &str,
         work: impl FnOnce(&Self, &str) -> io::Result<T> + Send + 'static,
     ) -> io::Result<T> {
-        let (this, key, permit) = (
-            self.clone(),
-            key.to_owned(),
-            Arc::clone(&self.threads).acquire_owned().await,
-        );
+        let this = self.clone();
+        let key = key.to_owned();
+        let permit = Arc::clone(&self.threads).acquire_owned().await;
         tokio::task::spawn_blocking(move || {
             let _permit = permit;
             work(&this, &key)
@@ -174,7 +172,8 @@ impl Directory {
         mut is_expired: impl FnMut(SystemTime) -> bool,
     ) -> io::Result<()> {
         self.walk(area, &mut |key, found| {
-            let (path, written) = (self.root.join(key), found.modified()?);
+            let path = self.root.join(key);
+            let written = found.modified()?;
             // The same body may have been written again while `is_expired` was running.
             if is_expired(written)
                 && if_exists(fs::metadata(&path).and_then(|now| now.modified()))? == Some(written)

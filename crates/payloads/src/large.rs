@@ -70,7 +70,8 @@ impl PayloadStore {
 
     /// Fetches and verifies the object of a pointer message, and returns the message with its real body.
     pub async fn resolve(&self, message: &Message) -> Result<Message, PayloadError> {
-        let ((keys, object), mut failure) = (self.keys_of(message)?, PayloadError::Outside);
+        let (keys, object) = self.keys_of(message)?;
+        let mut failure = PayloadError::Outside;
         for key in keys {
             match self.verified(key, &object).await {
                 Ok(body) => {

@@ -67,7 +67,8 @@ impl Rule {
             }),
             "Filter" | "And" => self.read(element),
             "Expiration" | "Transition" => {
-                let (mut days, mut removes) = (None, name == "Expiration");
+                let mut days = None;
+                let mut removes = name == "Expiration";
                 children(element, |name, element| match name {
                     "Days" => days = text(element).parse().ok(),
                     "Date" => days = Some(0),
@@ -88,7 +89,9 @@ impl Rule {
 }
 
 fn warnings(xml: Option<&[u8]>, prefix: &str, needed: Option<Duration>) -> io::Result<Vec<String>> {
-    let (mut warnings, mut is_covered, large) = (Vec::new(), false, format!("{prefix}{LARGE}"));
+    let mut warnings = Vec::new();
+    let mut is_covered = false;
+    let large = format!("{prefix}{LARGE}");
     let needed = needed.map(|needed| needed.as_secs().div_ceil(DAY));
     let hint = match needed {
         Some(days) => format!("hint: expire only the prefix {large}, after at least {days} days"),
@@ -163,10 +166,8 @@ mod tests {
                 days(30)
             )
         };
-        let (large, none) = (
-            "<Filter><Prefix>p/large/</Prefix></Filter>",
-            "no lifecycle rule",
-        );
+        let large = "<Filter><Prefix>p/large/</Prefix></Filter>";
+        let none = "no lifecycle rule";
         for (filter, action, expected) in [
             (large, days(19), &[][..]),
             (large, days(18), &["after 18 days"]),

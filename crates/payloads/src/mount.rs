@@ -9,7 +9,8 @@ fn temporary(mounts: &str, path: &Path, is_fargate: bool) -> Option<&'static str
     let mounts = mounts.lines().filter_map(|line| {
         let (mount, file_system) = line.split_once(" - ")?;
         let mut fields = mount.split(' ').skip(3);
-        let (root, point) = (fields.next()?, fields.next()?.replace("\\040", " "));
+        let root = fields.next()?;
+        let point = fields.next()?.replace("\\040", " ");
         path.starts_with(&point)
             .then_some((point.len(), root, file_system.split(' ').next()?))
     });

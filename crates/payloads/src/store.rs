@@ -165,7 +165,8 @@ impl PayloadStore {
     pub async fn list(&self, prefix: &str) -> Result<Vec<ListedObject>, PayloadError> {
         valid(prefix.trim_end_matches('/'))?;
         let limit = self.location.directory().map_or(TIMEOUT, |_| WALK_TIMEOUT);
-        let (mut all, mut token) = (Vec::new(), None);
+        let mut all = Vec::new();
+        let mut token = None;
         loop {
             let (page, next) = self
                 .run("list", limit, self.objects.list(prefix, token))

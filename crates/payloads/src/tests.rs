@@ -12,7 +12,8 @@ use tokio::task::JoinSet;
 use super::*;
 
 async fn objects_are_replaced_copied_and_deleted(store: &PayloadStore) {
-    let (key, copy) = ("spill/t/s/a", "kept/x/a");
+    let key = "spill/t/s/a";
+    let copy = "kept/x/a";
     assert_eq!(
         store.get(key, 9).await,
         Err(PayloadError::Missing(key.into()))
@@ -53,7 +54,8 @@ async fn a_listing_has_more_than_one_page(store: &Arc<PayloadStore>) {
         .collect();
     let mut writers = JoinSet::new();
     for objects in expected.chunks(256) {
-        let (store, objects) = (Arc::clone(store), objects.to_vec());
+        let store = Arc::clone(store);
+        let objects = objects.to_vec();
         writers.spawn(async move {
             for object in objects {
                 store.put(&object.key, "ab".into()).await.unwrap();
@@ -81,10 +83,8 @@ async fn a_pointer_leads_only_to_its_own_unchanged_object(store: &PayloadStore) 
         sha256: sha256_hex(b"body"),
         body_size: 4,
     };
-    let (mut pointer, key) = (
-        store.pointer(message.clone(), &object),
-        format!("large/t/s/{}", object.sha256),
-    );
+    let mut pointer = store.pointer(message.clone(), &object);
+    let key = format!("large/t/s/{}", object.sha256);
     assert_eq!(
         store.resolve(&pointer).await,
         Err(PayloadError::Missing(key.clone()))
@@ -181,12 +181,11 @@ async fn s3_meets_the_contract() {
         };
         let location =
             PayloadLocation::in_s3(&format!("s3://{}/some/prefix", S3Server::BUCKET), aws).unwrap();
-        return match std::env::var("AWS_SECRET_ACCESS_KEY").unwrap() == S3Server::SECRET_KEY {
-            true => contract(location).await,
-            false => {
-                an_unusable_store_is_not_taken_for_an_empty_one(location, "SignatureDoesNotMatch")
-                    .await;
-            }
+        return if std::env::var("AWS_SECRET_ACCESS_KEY").unwrap() == S3Server::SECRET_KEY {
+            contract(location).await
+        } else {
+            an_unusable_store_is_not_taken_for_an_empty_one(location, "SignatureDoesNotMatch")
+                .await;
         };
     }
     let server = S3Server::start().unwrap();

@@ -229,7 +229,8 @@ fn of_toolchain(program: &str) -> Option<OsString> {
 /// Reads stdout and stderr concurrently, so that cargo never blocks on a full pipe. Returns all of stdout, and stderr
 /// without the progress lines.
 fn drain(child: &mut Child, progress: &mut impl FnMut(&str)) -> io::Result<(String, String)> {
-    let (stdout, stderr) = (child.stdout.take(), child.stderr.take());
+    let stdout = child.stdout.take();
+    let stderr = child.stderr.take();
     thread::scope(|scope| {
         let messages = scope.spawn(move || {
             let mut text = String::new();

@@ -28,9 +28,10 @@ fn ends_in(path: &Path, kind: &str) -> bool {
 /// Reads a plugin or preset file, following symbolic links. Fails if the file exceeds the size limit, or if it is not a
 /// regular file, because reading a special file could block forever.
 pub fn read(path: &Path) -> std::io::Result<Vec<u8>> {
-    let most = match is_component(path) {
-        true => MAX_PLUGIN,
-        false => MAX_PRESET,
+    let most = if is_component(path) {
+        MAX_PLUGIN
+    } else {
+        MAX_PRESET
     };
     // Check before opening: opening a pipe without a writer would block, and opening a device can have side effects.
     if !std::fs::metadata(path)?.is_file() {
@@ -52,9 +53,10 @@ pub fn read(path: &Path) -> std::io::Result<Vec<u8>> {
     }
     let mut bytes = Vec::with_capacity(usize::try_from(found.len()).unwrap_or_default());
     file.take(most + 1).read_to_end(&mut bytes)?;
-    match bytes.len() as u64 > most {
-        true => Err(too_large()),
-        false => Ok(bytes),
+    if bytes.len() as u64 > most {
+        Err(too_large())
+    } else {
+        Ok(bytes)
     }
 }
 

@@ -318,9 +318,10 @@ fn pointer(value: &str) -> Result<(), GrammarError> {
 fn https_url(value: &str) -> Result<(), GrammarError> {
     let url = value.parse::<Uri>().ok();
     let is_https = |url: &Uri| url.scheme_str() == Some("https") && url.host().is_some();
-    match url.is_some_and(|url| is_https(&url)) {
-        true => Ok(()),
-        false => wrong("the value must be a URL that begins with https:// and a host"),
+    if url.is_some_and(|url| is_https(&url)) {
+        Ok(())
+    } else {
+        wrong("the value must be a URL that begins with https:// and a host")
     }
 }
 
@@ -366,9 +367,10 @@ fn one_name(name: &str, kinds: &[LocatorKind]) -> Result<(), GrammarError> {
             return unknown_kind(word, kinds);
         }
     }
-    match name.trim() == name {
-        true => Ok(()),
-        false => wrong("a locator's name begins or ends with a space"),
+    if name.trim() == name {
+        Ok(())
+    } else {
+        wrong("a locator's name begins or ends with a space")
     }
 }
 
@@ -381,11 +383,10 @@ fn unknown_kind(given: &str, kinds: &[LocatorKind]) -> Result<(), GrammarError> 
 fn condition(text: &str, kinds: &[LocatorKind]) -> Result<(), GrammarError> {
     if let Some(method) = text.strip_prefix("method=") {
         let is_method = !method.is_empty() && method.bytes().all(|byte| byte.is_ascii_uppercase());
-        return match is_method {
-            true => Ok(()),
-            false => {
-                wrong("method= must be followed by an HTTP method in capitals, as in method=GET")
-            }
+        return if is_method {
+            Ok(())
+        } else {
+            wrong("method= must be followed by an HTTP method in capitals, as in method=GET")
         };
     }
     if text.starts_with("body=") {
@@ -463,16 +464,18 @@ impl Locators {
         if self.words.iter().any(|word| word == value) {
             return Ok(());
         }
-        let all = match self.either {
-            true => alternatives(value),
-            false => vec![value],
+        let all = if self.either {
+            alternatives(value)
+        } else {
+            vec![value]
         };
         for one in all {
-            match self.several {
-                true => joined(one)
+            if self.several {
+                joined(one)
                     .into_iter()
-                    .try_for_each(|part| locator(part, &self.kinds))?,
-                false => locator(one, &self.kinds)?,
+                    .try_for_each(|part| locator(part, &self.kinds))?
+            } else {
+                locator(one, &self.kinds)?
             }
         }
         Ok(())

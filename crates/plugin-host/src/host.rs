@@ -176,7 +176,8 @@ impl CallState {
         if self.setup.signed_body == SignedBody::Decoded {
             return Some(reason);
         }
-        let (source, delivery) = (&self.setup.label, self.delivery.id);
+        let source = &self.setup.label;
+        let delivery = self.delivery.id;
         if let Some(line) = self.setup.line().filter(|_| !delivery.is_nil()) {
             let left_out = line.left_out;
             tracing::info!(
@@ -573,7 +574,8 @@ fn log(call: &CallState, level: Level, line: &str) {
         return;
     };
     let cut = line.floor_char_boundary(LOG_BYTES);
-    let (source, delivery) = (&call.setup.label, call.delivery.id);
+    let source = &call.setup.label;
+    let delivery = call.delivery.id;
     let line = line[..cut].escape_debug();
     match level {
         Level::Debug => tracing::debug!(target: "plugin", %source, %delivery, "{line}"),

@@ -151,7 +151,8 @@ impl Quota {
         }
         let asked = self.used.saturating_add(to.saturating_sub(from));
         if asked > self.limit {
-            let (what, limit) = (self.what, self.limit);
+            let what = self.what;
+            let limit = self.limit;
             return Err(PluginFault::OutOfMemory { what, asked, limit });
         }
         self.used = asked;

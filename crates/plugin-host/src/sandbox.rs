@@ -295,9 +295,10 @@ fn grant_nothing<T>(
 fn pool(limits: &SandboxLimits) -> PoolingAllocationConfig {
     let mut pool = PoolingAllocationConfig::new();
     let calls = limits.concurrent_calls.saturating_add(LOADING);
-    let (instances, tables) = match limits.runtimes {
-        true => (INSTANCES_PER_RUNTIME, TABLES_PER_RUNTIME),
-        false => (INSTANCES_PER_PLUGIN, TABLES_PER_PLUGIN),
+    let (instances, tables) = if limits.runtimes {
+        (INSTANCES_PER_RUNTIME, TABLES_PER_RUNTIME)
+    } else {
+        (INSTANCES_PER_PLUGIN, TABLES_PER_PLUGIN)
     };
     pool.total_component_instances(calls)
         .total_core_instances(calls.saturating_mul(instances))

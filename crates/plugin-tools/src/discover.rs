@@ -252,7 +252,8 @@ fn messages<'a>(
         match &time {
             None => orders.push([vec![body.clone()], beside.clone()].concat()),
             Some(time) => {
-                let (time, body) = (vec![time.clone()], vec![body.clone()]);
+                let time = vec![time.clone()];
+                let body = vec![body.clone()];
                 orders = vec![
                     [beside.clone(), time.clone(), body.clone()].concat(),
                     [time.clone(), beside.clone(), body.clone()].concat(),
@@ -290,7 +291,8 @@ fn with_secret<'a>(
     };
     let time = time.map(|time| SignedPart::new("{timestamp}", time.text.as_bytes()));
     let time: Vec<_> = time.into_iter().collect();
-    let (secret, body) = (vec![secret], vec![body.clone()]);
+    let secret = vec![secret];
+    let body = vec![body.clone()];
     let orders = [
         [secret.clone(), time.clone(), body.clone()].concat(),
         [body.clone(), time.clone(), secret.clone()].concat(),

@@ -144,10 +144,8 @@ mod tests {
             headers: Vec::new(),
             body: "{}".into(),
         };
-        let (event, invalid) = (
-            VectorKind::Webhook,
-            (VectorKind::Webhook, Expectation::Invalid),
-        );
+        let event = VectorKind::Webhook;
+        let invalid = (VectorKind::Webhook, Expectation::Invalid);
         for (outcome, expected) in [
             (Outcome::Accepted(answered()), (event, Expectation::Valid)),
             (

@@ -130,9 +130,10 @@ impl Manager for Connector {
     }
 
     async fn recycle(&self, link: &mut PooledClient, metrics: &Metrics) -> RecycleResult<Failure> {
-        match link.client.is_closed() || metrics.age() > LIFETIME || metrics.last_used() > IDLE {
-            true => Err(RecycleError::message("closed or old")),
-            false => Ok(()),
+        if link.client.is_closed() || metrics.age() > LIFETIME || metrics.last_used() > IDLE {
+            Err(RecycleError::message("closed or old"))
+        } else {
+            Ok(())
         }
     }
 }
@@ -293,7 +294,8 @@ impl Drop for Connection {
         };
         // Discard the idle connections too. After a failover, they still point to the old primary.
         pool.retain(|_, _| false);
-        let (token, link) = (link.client.cancel_token(), DiscardedConnection(Some(link)));
+        let token = link.client.cancel_token();
+        let link = DiscardedConnection(Some(link));
         if let Ok(runtime) = tokio::runtime::Handle::try_current() {
             // Cancel explicitly, because PostgreSQL keeps running a statement, and holding its locks, after the
             // connection is closed.

@@ -67,7 +67,8 @@ impl Parameters {
         let servers =
             servers.ok_or_else(|| UrlError::Invalid("invalid value for option `host`".into()))?;
         let (hosts, ports): (Vec<_>, Vec<_>) = servers.into_iter().unzip();
-        let (hosts, ports) = (hosts.join(","), ports.join(","));
+        let hosts = hosts.join(",");
+        let ports = ports.join(",");
         let mut parameters = Self::default();
         for (name, value) in [
             ("user", user),

@@ -31,7 +31,9 @@ impl Database {
     async fn delete_processed(&self, destination: &str, seen: &Horizon) -> Result<u64, Failure> {
         let settings = self.settings();
         let age = settings.processed_ttl.max(settings.horizon.max(seen).sum());
-        let (statement, seconds, mut pruned) = (self.sql(PRUNE), age.as_secs_f64(), 0);
+        let statement = self.sql(PRUNE);
+        let seconds = age.as_secs_f64();
+        let mut pruned = 0;
         loop {
             let connection = self.connection().await?;
             let parameters = [

@@ -59,9 +59,10 @@ pub struct Migrated {
 
 impl fmt::Display for Migrated {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.from == self.to {
-            true => write!(f, "is already at version {}", self.to),
-            false => write!(f, "was migrated from version {} to {}", self.from, self.to),
+        if self.from == self.to {
+            write!(f, "is already at version {}", self.to)
+        } else {
+            write!(f, "was migrated from version {} to {}", self.from, self.to)
         }
     }
 }
@@ -135,7 +136,8 @@ async fn version(client: &Client, schema: &str) -> Result<i32, Failure> {
         Err(error) if error.code() == Some(&SqlState::UNDEFINED_TABLE) => return Ok(0),
         row => row?,
     };
-    let (version, works_from): (i32, i32) = (row.try_get(0)?, row.try_get(1)?);
+    let version: i32 = row.try_get(0)?;
+    let works_from: i32 = row.try_get(1)?;
     if works_from > VERSION {
         return Err(Failure::unavailable(format!(
             "the schema `{schema}` is at version {version}, which needs a worker that supports version {works_from} \
@@ -197,7 +199,8 @@ pub(crate) async fn expect_rights(
             &[(&schema, Type::TEXT), (&tables, Type::TEXT_ARRAY)],
         )
         .await?;
-    let (role, lacking): (&str, Option<&str>) = (row.try_get(0)?, row.try_get(1)?);
+    let role: &str = row.try_get(0)?;
+    let lacking: Option<&str> = row.try_get(1)?;
     lacking.map_or(Ok(()), |lacking| {
         Err(Failure::unavailable(format!(
             "the role {role} lacks {lacking}\n\

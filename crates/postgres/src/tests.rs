@@ -138,7 +138,8 @@ fn names_are_read_as_sql_reads_them_and_nothing_else_gets_into_a_statement() {
 #[tokio::test]
 async fn the_server_is_verified_and_the_password_asked_for() {
     let made = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
-    let (certificate, key) = (made.cert.pem(), made.signing_key.serialize_pem());
+    let certificate = made.cert.pem();
+    let key = made.signing_key.serialize_pem();
     let files = [("server.crt", &*certificate), ("server.key", &*key)];
     let server = Postgres::start("ssl = on", &files).unwrap();
     let (sql, _) = migrated_at(&server).await;
@@ -150,10 +151,8 @@ async fn the_server_is_verified_and_the_password_asked_for() {
         format!("\u{feff}{}", certificate.replace('\n', "\r\n")),
     )
     .unwrap();
-    let (port, trust) = (
-        server.port(),
-        format!("sslrootcert={}", roots.path().display()),
-    );
+    let port = server.port();
+    let trust = format!("sslrootcert={}", roots.path().display());
     let url = format!(
         "postgres://guarded:hunter2@localhost:{port}/{}?{trust}",
         sql.name

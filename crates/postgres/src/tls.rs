@@ -93,7 +93,8 @@ impl TlsSettings {
         let roots = roots
             .filter(|_| !names_system_roots)
             .map(|file| authorities(&file, directory));
-        let (certificate, key) = (take("sslcert"), take("sslkey"));
+        let certificate = take("sslcert");
+        let key = take("sslkey");
         let certificate = certificate.map(|certificate| {
             let key = key.as_ref().unwrap_or(&certificate);
             client_certificate(&certificate, key, directory).map_err(UrlError::Invalid)
@@ -130,7 +131,8 @@ impl TlsSettings {
     /// Builds the client configuration. `is_direct` is true for `sslnegotiation=direct`.
     pub fn config(&self, is_direct: bool) -> ClientConfig {
         let verifying = |roots, name_check| {
-            let (trusted, lists) = (self.roots.clone(), self.lists.clone());
+            let trusted = self.roots.clone();
+            let lists = self.lists.clone();
             CertificateVerifier::with_revocation(trusted, roots, name_check, lists)
         };
         let verifier = match self.mode {

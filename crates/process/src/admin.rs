@@ -66,9 +66,10 @@ impl AccessDenied {
 impl AdminAccess {
     /// Denies a request that has an `Origin` header. Browsers add it to all requests but same-origin `GET` and `HEAD`.
     pub fn check_origin(head: &Parts) -> Result<(), AccessDenied> {
-        match head.headers.contains_key(header::ORIGIN) {
-            true => Err(AccessDenied::Origin),
-            false => Ok(()),
+        if head.headers.contains_key(header::ORIGIN) {
+            Err(AccessDenied::Origin)
+        } else {
+            Ok(())
         }
     }
 
@@ -81,9 +82,10 @@ impl AdminAccess {
             .authority()
             .map(|authority| Some(authority.as_str()));
         let mut hosts = headers.map(|host| host.to_str().ok()).chain(authority);
-        match hosts.all(|host| host.is_some_and(|host| self.is_known(host))) {
-            true => Ok(()),
-            false => Err(AccessDenied::Host),
+        if hosts.all(|host| host.is_some_and(|host| self.is_known(host))) {
+            Ok(())
+        } else {
+            Err(AccessDenied::Host)
         }
     }
 

@@ -50,7 +50,8 @@ impl OutageLog {
 
     /// Counts a failure. Returns a permit if a line of this kind is due.
     pub fn failed(&self, kind: &'static str) -> Option<LogPermit> {
-        let (now, mut counts) = (self.clock.monotonic(), self.counts());
+        let now = self.clock.monotonic();
+        let mut counts = self.counts();
         self.is_failing.store(true, Relaxed);
         counts.failures += 1;
         let (due, left_out) = counts.kinds.entry(kind).or_default();
@@ -72,7 +73,8 @@ impl OutageLog {
         if !self.is_failing.load(Relaxed) {
             return None;
         }
-        let (now, mut counts) = (self.clock.monotonic(), self.counts());
+        let now = self.clock.monotonic();
+        let mut counts = self.counts();
         if counts.failures == 0 || now < counts.end_due {
             return None;
         }

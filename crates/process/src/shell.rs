@@ -20,7 +20,8 @@ pub struct Completions {
 impl Completions {
     /// Prints the completion script of `program` for the chosen shell. An error is a one-line message.
     pub fn run(&self, mut program: Command, out: &mut dyn Write) -> Result<(), String> {
-        let (name, mut text) = (program.get_name().to_owned(), Vec::new());
+        let name = program.get_name().to_owned();
+        let mut text = Vec::new();
         clap_complete::generate(self.shell, &mut program, name, &mut text);
         let written = out.write_all(&text);
         written.map_err(|error| format!("cannot write the completions: {error}"))
@@ -41,7 +42,8 @@ impl Manual {
     pub fn run(&self, program: Command, out: &mut dyn Write) -> Result<(), String> {
         let mut program = program.disable_help_subcommand(true);
         program.build();
-        let (name, version) = (program.get_name(), program.get_version());
+        let name = program.get_name();
+        let version = program.get_version();
         // This text appears in the footer of each page.
         let source = format!("{name} {}", version.unwrap_or_default());
         let written = match &self.out {
@@ -100,7 +102,8 @@ mod tests {
         let to = |path: &Path| Manual {
             out: Some(path.into()),
         };
-        let (pages, mut out) = (directory.path().join("man1"), Vec::new());
+        let pages = directory.path().join("man1");
+        let mut out = Vec::new();
         to(&pages).run(program(), &mut out).unwrap();
         let listed = String::from_utf8(out).unwrap();
         for (page, says) in [

@@ -210,7 +210,8 @@ impl Registry {
     }
 
     fn take_plugin(&mut self, loader: Loader<'_>, path: &Path) {
-        let (mut digest, mut name) = (None, stem(path));
+        let mut digest = None;
+        let mut name = stem(path);
         let added = read(path).map_err(LoadError::from).and_then(|bytes| {
             let found = *digest.insert(crypto::sha256(&bytes));
             let plugin = self.compiled(loader, &bytes, found)?;
@@ -457,9 +458,10 @@ fn load_upon(
         (None, Some(shipped)) if presets > 0 => (shipped.file().into(), shipped.bytes().into()),
         _ => return Err(PresetError::NoPlugin(preset.of).into()),
     };
-    let of = match is_component(&file) {
-        true => sandbox.load(&bytes)?,
-        false => load_upon(sandbox, &bytes, directory, presets - 1)?,
+    let of = if is_component(&file) {
+        sandbox.load(&bytes)?
+    } else {
+        load_upon(sandbox, &bytes, directory, presets - 1)?
     };
     Ok(of.with_manifest(preset.manifest(of.manifest())?))
 }

@@ -75,7 +75,8 @@ impl Cluster {
     /// Sends a request to the server that owns the key, following redirections.
     pub async fn call(&self, key: &str, request: &RedisRequest) -> Result<RedisReply, CallError> {
         let slot = slot(key.as_bytes());
-        let (mut node, mut asking) = (self.owner(slot).await?, false);
+        let mut node = self.owner(slot).await?;
+        let mut asking = false;
         for _ in 0..REDIRECTIONS {
             let fault = match node.call(request, asking).await {
                 Ok(reply) => return Ok(reply),

@@ -124,14 +124,15 @@ impl ConnectOptions {
 
     fn client(&self, host: &str, port: u16) -> Result<Client, RedisError> {
         let host = host.to_owned();
-        let address = match self.tls {
-            false => ConnectionAddr::Tcp(host, port),
-            true => ConnectionAddr::TcpTls {
+        let address = if self.tls {
+            ConnectionAddr::TcpTls {
                 host,
                 port,
                 insecure: false,
                 tls_params: None,
-            },
+            }
+        } else {
+            ConnectionAddr::Tcp(host, port)
         };
         let info = self.info(address)?;
         match &self.authorities {
@@ -313,7 +314,8 @@ impl Sentinels {
         let good = self.good.load(Ordering::Relaxed);
         let mut asked = JoinSet::new();
         for at in 0..self.addresses.len() {
-            let (this, master) = (Arc::clone(self), master.to_owned());
+            let this = Arc::clone(self);
+            let master = master.to_owned();
             let waits = good < self.addresses.len() && good != at;
             asked.spawn(async move {
                 if waits {

@@ -201,7 +201,8 @@ impl RedisRequest {
     ) -> redis::RedisResult<RedisReply> {
         if !asking && self.wait.is_none() {
             let value = connection.send_packed_command(&self.command).await?;
-            let (value, confirmed) = (value.extract_error()?, 0);
+            let value = value.extract_error()?;
+            let confirmed = 0;
             return Ok(RedisReply { value, confirmed });
         }
         let pipeline = self.pipeline(asking);

@@ -113,9 +113,10 @@ impl ServerCheck<'_> {
             "may evict claims when its memory is full (maxmemory-policy is {policy:?}): \
              a delivery of an event whose claim was evicted is queued again"
         );
-        let severity = match self.settings.allow_eviction {
-            true => FindingSeverity::Warning,
-            false => FindingSeverity::Error,
+        let severity = if self.settings.allow_eviction {
+            FindingSeverity::Warning
+        } else {
+            FindingSeverity::Error
         };
         self.say(
             severity,
@@ -148,9 +149,10 @@ impl ServerCheck<'_> {
                 "",
             );
         }
-        let severity = match self.settings.require_persistence {
-            true => FindingSeverity::Error,
-            false => FindingSeverity::Warning,
+        let severity = if self.settings.require_persistence {
+            FindingSeverity::Error
+        } else {
+            FindingSeverity::Warning
         };
         self.say(
             severity,

@@ -342,13 +342,12 @@ impl Inspect for RedisStore {
 
 impl ClaimStore for RedisStore {
     async fn claim(&self, request: &ClaimRequest) -> Result<ClaimResult, StoreError> {
-        let (token, lease, ttl) = (
-            record::token_text(request.token),
-            ms(request.lease),
-            ms(request.ttl),
-        );
+        let token = record::token_text(request.token);
+        let lease = ms(request.lease);
+        let ttl = ms(request.ttl);
         let take_over = request.take_over.map(record::token_text);
-        let (version, longest) = (RECORD_VERSION.to_string(), ms(IMPOSSIBLE_LEASE));
+        let version = RECORD_VERSION.to_string();
+        let longest = ms(IMPOSSIBLE_LEASE);
         let arguments = [
             &*token,
             &lease,
@@ -369,7 +368,8 @@ impl ClaimStore for RedisStore {
 
     async fn settle(&self, settlement: &Settlement) -> Result<Replication, StoreError> {
         let claim = &settlement.claim;
-        let (fields, wait) = (record::fields(claim), self.wait());
+        let fields = record::fields(claim);
+        let wait = self.wait();
         let generation = claim.generation.to_string();
         let end = claim.expires_at.min(LAST_SECOND).to_string();
         let in_any_case = if wait.is_some() { "1" } else { "0" };

@@ -36,7 +36,8 @@ impl Node {
     /// Creates a node that connects on first use. `waiting` is the same server as `target`, with a timeout that also
     /// allows for waiting for replicas.
     pub fn new(target: ServerTarget, waiting: ServerTarget) -> Self {
-        let (target, waiting) = (Arc::new(target), Arc::new(waiting));
+        let target = Arc::new(target);
+        let waiting = Arc::new(waiting);
         let waits = waiting.patience() > target.patience();
         let lines = (0..WAITING_LINES).map(|_| SharedConnection::new(Arc::clone(&waiting)));
         Self {

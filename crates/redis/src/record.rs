@@ -91,7 +91,8 @@ pub(super) fn claim(hash: &Value) -> Result<Claim, UnexpectedReply> {
     };
     let mut record = serde_json::Map::new();
     for pair in flat.chunks_exact(2) {
-        let (field, value) = (text(&pair[0])?, text(&pair[1])?);
+        let field = text(&pair[0])?;
+        let value = text(&pair[1])?;
         let value = match field {
             "response" => serde_json::from_str(value).map_err(|_| foreign())?,
             number if NUMBERS.contains(&number) => {

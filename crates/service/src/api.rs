@@ -72,10 +72,8 @@ impl ApiService {
             &worker.slot,
             remote_parking,
         ));
-        let (clock, metrics) = (
-            Arc::clone(&gateway.clock),
-            gateway.telemetry.control_metrics(),
-        );
+        let clock = Arc::clone(&gateway.clock);
+        let metrics = gateway.telemetry.control_metrics();
         let follower = Follower::start(
             Arc::clone(&host) as _,
             snapshot,

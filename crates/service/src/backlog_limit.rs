@@ -30,7 +30,8 @@ pub(super) fn remote_store(
     loaded: &LoadedConfig,
     fetched: &mut AwsEnvironment,
 ) -> Result<Option<ParkingSettings>, UnusableStore> {
-    let (settings, sections) = (&loaded.settings, &loaded.settings.worker.sections);
+    let settings = &loaded.settings;
+    let sections = &loaded.settings.worker.sections;
     if settings.role != Role::Gateway && sections.delivers() {
         return Ok(None);
     }
@@ -50,11 +51,11 @@ pub(super) async fn watch(
     worker: &WorkerSlot,
     remote: &Result<Option<ParkingHandle>, UnusableStore>,
 ) {
-    let (is_unusable, remote) = (
-        remote.is_err(),
-        remote.as_ref().ok().and_then(Option::as_ref),
-    );
-    let (mut polls, mut read_at, mut is_failing) = (interval(POLL), Instant::now(), false);
+    let is_unusable = remote.is_err();
+    let remote = remote.as_ref().ok().and_then(Option::as_ref);
+    let mut polls = interval(POLL);
+    let mut read_at = Instant::now();
+    let mut is_failing = false;
     polls.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         polls.tick().await;
@@ -91,7 +92,8 @@ pub(super) async fn watch(
 }
 
 fn apply(gateway: &Gateway<Backends>, counts: &HashMap<String, u64>, is_stale: bool) {
-    let (tenants, mut full) = (gateway.tenants.load(), 0);
+    let tenants = gateway.tenants.load();
+    let mut full = 0;
     for (tenant, quota) in tenants.quotas() {
         let (tenant, events) = (
             tenant.as_str(),

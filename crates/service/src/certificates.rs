@@ -168,7 +168,8 @@ impl Certificates {
         settings: &Settings,
         refresh: impl Fn(&mut CertificateState, &CertificateSettings, u64),
     ) {
-        let (metrics, now) = (&self.telemetry.certificates, self.clock.wall_ms() / 1000);
+        let metrics = &self.telemetry.certificates;
+        let now = self.clock.wall_ms() / 1000;
         let mut by_name = self.by_name.lock().unwrap_or_else(PoisonError::into_inner);
         for (listener, tls) in &self.listeners {
             let mut usable = Vec::new();

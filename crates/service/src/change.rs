@@ -86,9 +86,10 @@ impl ProblemPolicy for ReloadPolicy<'_> {
     }
 
     fn judge_destinations(&mut self, plan: &WorkerPlan, found: Problems) -> Result<(), String> {
-        match plan.newly_unavailable(self.worker).is_empty() {
-            true => self.judge(StartStage::Destinations, found),
-            false => Err(found.to_string()),
+        if plan.newly_unavailable(self.worker).is_empty() {
+            self.judge(StartStage::Destinations, found)
+        } else {
+            Err(found.to_string())
         }
     }
 }

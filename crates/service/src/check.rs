@@ -137,7 +137,8 @@ pub fn check_role(file: &Path, reach: CheckScope, role: Role) -> Problems {
         Ok(parts) => parts,
         Err(problems) => return problems,
     };
-    let (loaded, mut problems) = (&parts.loaded, collect.problems);
+    let loaded = &parts.loaded;
+    let mut problems = collect.problems;
     problems.extend(loaded.located(rules(loaded, &parts.tenants)));
     let mut found = problems.none();
     found.add_all(loaded.settings.ignored_proxies());
@@ -178,9 +179,10 @@ pub fn check_role(file: &Path, reach: CheckScope, role: Role) -> Problems {
         problems.extend(loaded.located(found));
         problems.extend(loaded.databases());
         let knows_backends = !problems.has_errors_in(&["store", "queue", "aws"]);
-        let (mut found, retention) = match knows_backends && loaded.settings.backend.is_remote() {
-            true => backends(loaded, &fetched),
-            false => (problems.none(), None),
+        let (mut found, retention) = if knows_backends && loaded.settings.backend.is_remote() {
+            backends(loaded, &fetched)
+        } else {
+            (problems.none(), None)
         };
         found.add_all(Vec::from_iter(payloads::temporary_directory(
             &loaded.settings,
@@ -250,7 +252,8 @@ fn unstable_ids(loaded: &LoadedConfig, fetched: &AwsEnvironment) -> Problems {
 
 /// Inspects the worker's queue, parking store and databases.
 fn worker_backends(loaded: &LoadedConfig, WorkerParts { plan, queues }: &WorkerParts) -> Problems {
-    let (mut problems, policy) = (loaded.problems.none(), &loaded.settings.backend.policy);
+    let mut problems = loaded.problems.none();
+    let policy = &loaded.settings.backend.policy;
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build();

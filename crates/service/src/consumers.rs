@@ -73,7 +73,8 @@ impl ConsumerListenerConfig {
             return Ok(None);
         };
         let listener = hookgate_listeners::listen(address, "queue.listen.address").await?;
-        let (clock, telemetry) = (Arc::clone(clock), Arc::clone(telemetry));
+        let clock = Arc::clone(clock);
+        let telemetry = Arc::clone(telemetry);
         let handler = SqsHandler::new(queues, payloads, self.keys, clock, telemetry, tls.is_some());
         Ok(Some(BoundListener {
             listener,

@@ -52,7 +52,8 @@ pub(super) fn problems(
     }
     if let Some(facts) = &look.queue {
         problems.extend(loaded.outlives(facts.retention).0);
-        let (takes, wanted) = (facts.max_message, loaded.settings.max_message);
+        let takes = facts.max_message;
+        let wanted = loaded.settings.max_message;
         if takes < wanted {
             let what = format!(
                 "this limit is {wanted} bytes, but the queue accepts messages of at most {takes} bytes: \
@@ -165,7 +166,8 @@ impl Monitor {
     fn skewed(&self) -> Vec<String> {
         let mut troubles = Vec::new();
         for skew in &self.gateway.backend.skews {
-            let (backend, apart) = (skew.backend(), skew.apart());
+            let backend = skew.backend();
+            let apart = skew.apart();
             self.gateway
                 .telemetry
                 .clock_skew(backend, skew.ahead_seconds());
@@ -221,7 +223,8 @@ impl Monitor {
     }
 
     async fn poll_depths(&self) {
-        let (backend, pressure) = (&self.gateway.backend, &self.gateway.pressure);
+        let backend = &self.gateway.backend;
+        let pressure = &self.gateway.pressure;
         let (depth, separate) = tokio::join!(backend.depth(), backend.separate_depths());
         if self.live.load().loaded.settings.api.is_some() {
             // Counting at each change would make its cost depend on the number of tenants.

@@ -33,10 +33,12 @@ pub(super) async fn start(gateway: &Arc<Gateway<Backends>>, settings: &Settings)
         .as_ref()
         .and_then(|store| store.location().directory())
     {
-        let (gateway, directory) = (Arc::clone(gateway), Directory::new(directory));
+        let gateway = Arc::clone(gateway);
+        let directory = Directory::new(directory);
         tasks.spawn(async move {
             loop {
-                let (gateway, directory) = (Arc::clone(&gateway), directory.clone());
+                let gateway = Arc::clone(&gateway);
+                let directory = directory.clone();
                 if let Ok(Err(error)) = spawn_blocking(move || clean_up(&gateway, &directory)).await {
                     tracing::warn!(target: target::MONITOR, %error, "expired objects cannot be removed from the payload store");
                 }
@@ -48,10 +50,8 @@ pub(super) async fn start(gateway: &Arc<Gateway<Backends>>, settings: &Settings)
 }
 
 fn clean_up(gateway: &Gateway<Backends>, directory: &Directory) -> std::io::Result<()> {
-    let (time, now) = (
-        |ms| UNIX_EPOCH + Duration::from_millis(ms),
-        gateway.clock.wall_ms(),
-    );
+    let time = |ms| UNIX_EPOCH + Duration::from_millis(ms);
+    let now = gateway.clock.wall_ms();
     let retention = gateway.messages.queue_limits.load().retention;
     // The embedded queue's retention does not run while the gateway is stopped, or before the first consumer.
     let earliest = LazyCell::new(|| {
@@ -103,7 +103,8 @@ pub(super) fn temporary_directory(settings: &Settings) -> Option<Problem> {
 
 /// Tries the store, and compares a bucket's lifecycle rules with the retention that a remote queue has `reported`.
 pub(super) fn inspect(settings: &Settings, reported: Option<Retention>) -> Vec<Problem> {
-    let (at, backend) = (|| KeyPath::new(&["payloads"]), &settings.backend);
+    let at = || KeyPath::new(&["payloads"]);
+    let backend = &settings.backend;
     let Some(location) = settings
         .payloads
         .as_ref()

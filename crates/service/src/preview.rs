@@ -42,7 +42,8 @@ pub fn describe(
 }
 
 fn request(request: worker::RequestPreview, max_body: usize) -> RequestPreview {
-    let (body, headers) = (&request.body, request.headers.iter());
+    let body = &request.body;
+    let headers = request.headers.iter();
     let text = str::from_utf8(body).ok();
     RequestPreview {
         method: request.method,

@@ -51,7 +51,8 @@ pub(super) async fn watch(
     worker: &WorkerSlot,
     remote: Option<&ParkingHandle>,
 ) {
-    let (mut known, mut is_failing) = (HashMap::<_, SourceCounts>::new(), false);
+    let mut known = HashMap::<_, SourceCounts>::new();
+    let mut is_failing = false;
     loop {
         sleep(POLL).await;
         let local = worker
@@ -61,14 +62,11 @@ pub(super) async fn watch(
         let Some(store) = local.as_ref().or(remote) else {
             continue;
         };
-        let (sources, mut before): (Vec<_>, _) = (
-            gateway.tenants.load().sources().cloned().collect(),
-            std::mem::take(&mut known),
-        );
+        let sources: Vec<_> = gateway.tenants.load().sources().cloned().collect();
+        let mut before = std::mem::take(&mut known);
         for source in sources {
-            let (key, count) = ((source.tenant.clone(), source.name.clone()), |outcome| {
-                source.metrics.count(outcome)
-            });
+            let key = (source.tenant.clone(), source.name.clone());
+            let count = |outcome| source.metrics.count(outcome);
             let mut counts = before.remove(&key).unwrap_or_default();
             let is_rejecting = counts.observe(
                 count(OutcomeLabel::Accepted) + count(OutcomeLabel::Duplicate),

@@ -131,7 +131,8 @@ impl Reloader {
     /// Validates and compiles everything, and then applies the result. Returns the number of sources. After an
     /// error, the previous configuration stays active.
     fn take(&self, loaded: LoadedConfig, fetched: &mut AwsEnvironment) -> Result<usize, String> {
-        let (old, tenants) = (self.live.load_full(), self.gateway.tenants.load().of_file());
+        let old = self.live.load_full();
+        let tenants = self.gateway.tenants.load().of_file();
         let telemetry = &self.gateway.telemetry;
         let given = StartInputs {
             role: old.loaded.settings.role,
@@ -324,7 +325,8 @@ fn log_rotated_files(settings: &Settings, now: &WatchedFiles, before: &WatchedFi
         |at: &SecretRef| matches!(at, SecretRef::File(path) if now.has_changed(path, before));
     for source in settings.sources.as_slice() {
         if source.secrets.values().flatten().any(is_rotated) {
-            let (tenant, name) = (source.tenant.as_str(), source.name.as_str());
+            let tenant = source.tenant.as_str();
+            let name = source.name.as_str();
             tracing::info!(target: target::RELOAD, "/{tenant}/{name} now uses a new secret");
         }
     }

@@ -62,7 +62,8 @@ impl Service {
         let ingress = ingress.map_err(|error| ServiceError::because(&error))?;
         let admin = hookgate_listeners::listen(settings.admin_listen, admin_key).await;
         let admin = admin.map_err(|error| ServiceError::because(&error))?;
-        let (clock, telemetry) = (&self.gateway.clock, &self.gateway.telemetry);
+        let clock = &self.gateway.clock;
+        let telemetry = &self.gateway.telemetry;
         let consumed = self.gateway.backend.consumed();
         let consumers = consumers
             .open(
@@ -138,7 +139,8 @@ impl Service {
         limits: &hookgate_listeners::ConnectionLimits,
         stopped: watch::Receiver<()>,
     ) -> Option<JoinHandle<()>> {
-        let (listener, handler) = (listener?, Arc::clone(&self.api.as_ref()?.console));
+        let listener = listener?;
+        let handler = Arc::clone(&self.api.as_ref()?.console);
         let limits = hookgate_listeners::ConnectionLimits {
             max_connections: API_CONNECTIONS,
             ..limits.clone()

@@ -160,11 +160,9 @@ impl WorkerHost {
                 Box::pin(async move { follower.refresh(&tenant).await })
             }));
         }
-        let (slot, remote, embedded) = (
-            Arc::clone(&self.slot),
-            self.remote.get().cloned(),
-            self.embedded.clone(),
-        );
+        let slot = Arc::clone(&self.slot);
+        let remote = self.remote.get().cloned();
+        let embedded = self.embedded.clone();
         let ended = self.ended.clone().drop_guard();
         self.runtime.spawn(async move {
             let _ended = ended;

@@ -136,10 +136,8 @@ impl LoadedConfig {
 
     /// Builds a tenant's destinations and routes, and adds their problems to its own.
     pub fn tenant_plan(&self, config: &TenantConfig, tenant: &mut ApiTenant) -> TenantPlan {
-        let (sources, delivery) = (
-            worker::routed(&tenant.sources, &tenant.problems),
-            take(&mut tenant.delivery),
-        );
+        let sources = worker::routed(&tenant.sources, &tenant.problems);
+        let delivery = take(&mut tenant.delivery);
         let sections = &self.settings.worker.sections;
         let (plan, found) = sections.tenant_plan(
             (&config.name, delivery),

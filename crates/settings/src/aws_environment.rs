@@ -76,7 +76,8 @@ impl AwsEnvironment {
             none => none.insert(S3Object::parse(path)?),
         };
         // The `[aws]` section is inside the object, so the region and endpoint can only come from the environment.
-        let (settings, patience) = (AwsSettings::default(), self.patience);
+        let settings = AwsSettings::default();
+        let patience = self.patience;
         let read = async |round: &ReadSession<'_>| object.read(round).await;
         if let Some(text) = self.to_s3.run(&settings, patience, read)?? {
             self.text.value = Some(text);

@@ -45,7 +45,8 @@ impl LoadedConfig {
         environment: &impl Environment,
         now: u64,
     ) -> (Vec<(String, ServerCertificate)>, Problems) {
-        let (mut all, mut problems) = (Vec::new(), self.problems.none());
+        let mut all = Vec::new();
+        let mut problems = self.problems.none();
         for CertificateSettings {
             name,
             files,

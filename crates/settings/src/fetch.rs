@@ -41,7 +41,8 @@ impl LoadedConfig {
         problems.add_all(found);
         self.document.locate(&mut problems);
         let https = HttpsFetcher::new(roots.clone(), fetch.addresses.clone(), fetch.proxy.clone());
-        let (clock, telemetry) = (Arc::clone(clock), Arc::clone(telemetry));
+        let clock = Arc::clone(clock);
+        let telemetry = Arc::clone(telemetry);
         (
             Some(KeyCache::new(Box::new(https), roots, clock, telemetry)),
             problems,

@@ -67,10 +67,8 @@ pub(super) fn validate<'a>(
     let tenants =
         tenants.map(|(name, limits)| (KeyPath::new(&["tenants", name, "limits"]), limits));
     for (at, limits) in std::iter::once((KeyPath::new(&["limits"]), defaults)).chain(tenants) {
-        let (rate, max_body) = (
-            effective(limits, defaults).rate,
-            limits.max_body.map(|size| size.0),
-        );
+        let rate = effective(limits, defaults).rate;
+        let max_body = limits.max_body.map(|size| size.0);
         for (key, is_zero) in [
             ("burst", limits.burst == Some(0)),
             ("max_body", max_body == Some(0)),

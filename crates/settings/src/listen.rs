@@ -114,16 +114,18 @@ pub(super) fn policy(config: &Config, delivers: bool, problems: &mut Problems) -
     QueuePolicy {
         retention: embedded.retention.0,
         dead_retention: embedded.dead_letter_retention.0,
-        max_receives: embedded.max_receives.unwrap_or(match delivers {
-            true => WORKER_RECEIVES,
-            false => QueuePolicy::default().max_receives,
+        max_receives: embedded.max_receives.unwrap_or(if delivers {
+            WORKER_RECEIVES
+        } else {
+            QueuePolicy::default().max_receives
         }),
         visibility,
         is_consumed: delivers || config.queue.listen.is_some(),
         // An embedded store that is now used with another kind of queue may still contain old messages.
-        limits_from: match config.queue.kind.is_embedded() {
-            true => embedded.limits_from,
-            false => LimitsFrom::FirstConsumer,
+        limits_from: if config.queue.kind.is_embedded() {
+            embedded.limits_from
+        } else {
+            LimitsFrom::FirstConsumer
         },
     }
 }

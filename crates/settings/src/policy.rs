@@ -120,9 +120,10 @@ impl ProviderFacts {
     /// Creates the problem for a duration that is shorter than the provider's retry period. It is an error unless the
     /// manifest sets `retry_window_warns`.
     fn outlasts(&self, path: KeyPath, what: String) -> Problem {
-        match self.retry_window_warns {
-            true => Problem::warning(path, what),
-            false => Problem::error(path, what),
+        if self.retry_window_warns {
+            Problem::warning(path, what)
+        } else {
+            Problem::error(path, what)
         }
     }
 
@@ -154,13 +155,15 @@ pub(super) fn policy(
     let floor = timing.lease_floor();
     let lease = provider.lease(floor);
     let least = timing.window + lease;
-    let same_id = match provider.body_stable {
-        true => SameIdPolicy::Distinct,
-        false => SameIdPolicy::Compared,
+    let same_id = if provider.body_stable {
+        SameIdPolicy::Distinct
+    } else {
+        SameIdPolicy::Compared
     };
-    let repeat = match provider.is_thin {
-        true => RepeatPolicy::Deliver,
-        false => RepeatPolicy::Duplicate,
+    let repeat = if provider.is_thin {
+        RepeatPolicy::Deliver
+    } else {
+        RepeatPolicy::Duplicate
     };
     let redelivery_after = REDELIVERY_AFTER.max(provider.retry_window.unwrap_or_default());
     SourcePolicy {
@@ -215,7 +218,8 @@ fn check_redelivery(
     provider: &ProviderFacts,
     source: &KeyPath,
 ) -> Option<Problem> {
-    let (after, window) = (policy.redelivery_after?, provider.retry_window);
+    let after = policy.redelivery_after?;
+    let window = provider.retry_window;
     if window.is_some_and(|window| window <= after) {
         return None;
     }
@@ -253,9 +257,10 @@ fn check_claim_ttl(
             shown(ttl),
             shown(window),
         );
-        let problem = match ttl < least {
-            true => Problem::error(path, what),
-            false => provider.outlasts(path, what),
+        let problem = if ttl < least {
+            Problem::error(path, what)
+        } else {
+            provider.outlasts(path, what)
         };
         return Some(problem.hint(TTL_HINT));
     }
@@ -379,7 +384,8 @@ pub(super) fn identity(
 /// unavailable.
 pub fn rule(source: &Source) -> Option<String> {
     let ready = source.state.as_ref().ok()?;
-    let (rules, policy) = (&ready.identity, &source.policy);
+    let rules = &ready.identity;
+    let policy = &source.policy;
     let manifest = ready.plugin.manifest();
     if policy.repeat == RepeatPolicy::Deliver {
         return Some(

@@ -16,7 +16,8 @@ pub(super) fn read(
     directory: &Path,
     problems: &mut Problems,
 ) -> Option<Proxy> {
-    let (at, text) = (KeyPath::new(&[section, "proxy"]), text?);
+    let at = KeyPath::new(&[section, "proxy"]);
+    let text = text?;
     match Proxy::from_setting(text, directory) {
         Ok(proxy) => {
             problems.add_all(proxy.warning(text, at).into_iter().collect());

@@ -329,7 +329,8 @@ pub(super) fn settings(
 
 /// Validates and returns the URL of a FIFO queue.
 fn fifo_url(url: Option<&str>, at: &KeyPath, problems: &mut Problems) -> String {
-    let (url, path) = (url.unwrap_or_default().to_owned(), || at.clone());
+    let url = url.unwrap_or_default().to_owned();
+    let path = || at.clone();
     if url.is_empty() {
         let problem = Problem::error(path(), "this key is required");
         problems.add_new(problem.hint(
@@ -349,7 +350,8 @@ fn fifo_url(url: Option<&str>, at: &KeyPath, problems: &mut Problems) -> String 
 }
 
 fn separate(sqs: &Sqs, problems: &mut Problems) -> Vec<SeparateQueue> {
-    let (mut urls, mut queues_of) = (HashSet::from([&sqs.url]), HashMap::new());
+    let mut urls = HashSet::from([&sqs.url]);
+    let mut queues_of = HashMap::new();
     let all = sqs.separate.iter().map(|(name, written)| {
         let at = KeyPath::new(&["queue", "sqs", "separate", name]);
         if Name::new(name).is_none() {

@@ -36,7 +36,8 @@ impl LoadedConfig {
         let Some(directory) = backend.queue_directory() else {
             return problems;
         };
-        let (policy, at) = (&backend.policy, KeyPath::new(&["queue"]));
+        let policy = &backend.policy;
+        let at = KeyPath::new(&["queue"]);
         let so_far = hookgate_embedded::last_sequence(directory)
             .map(|last| format!(" (up to sequence number {last} in {})", directory.display()))
             .unwrap_or_default();
@@ -54,17 +55,19 @@ impl LoadedConfig {
             LimitsFrom::FirstConsumer => "a consumer first receives",
             LimitsFrom::Start => "the gateway starts",
         };
-        let (kept, most) = (shown(retention.queue), self.settings.pressure.high_water);
+        let kept = shown(retention.queue);
+        let most = self.settings.pressure.high_water;
         let what = format!(
             "once {from}, messages are deleted after {kept}, and new events get 429 while {most} messages are \
              queued; earlier messages{so_far} are kept for {kept} from that moment and do not count towards this \
              limit"
         );
-        problems.add(match policy.is_consumed {
-            true => Problem::note(at, what),
-            false => Problem::warning(at, what)
-                .hint("nothing consumes the queue, so messages would expire unread: add a destination or `[queue.listen]`, or remove `queue.embedded.limits_from`"),
-        });
+        problems.add(if policy.is_consumed {
+Problem::note(at, what)
+} else {
+Problem::warning(at, what)
+                .hint("nothing consumes the queue, so messages would expire unread: add a destination or `[queue.listen]`, or remove `queue.embedded.limits_from`")
+});
         problems.extend(self.outlives(retention).0);
         self.located(problems)
     }

@@ -36,10 +36,8 @@ impl LoadedConfig {
 fn problem(settings: &Settings, role: Role) -> Option<Problem> {
     let delivers = settings.worker.sections.delivers();
     let is_embedded = settings.backend.queue_directory().is_some();
-    let (at, has_listener) = (
-        KeyPath::new(&["queue", "listen"]),
-        settings.consumers.is_some(),
-    );
+    let at = KeyPath::new(&["queue", "listen"]);
+    let has_listener = settings.consumers.is_some();
     let add_listener = "omit `--role` to run both in one process, or add [queue.listen] with `hookgate queue keys new`";
     let port = settings
         .consumers

@@ -72,7 +72,8 @@ impl LastGoodCopy {
         let new = self.path.with_extension(fastrand::u64(..).to_string());
         self.write_through(&new, text).map_err(|error| {
             let _ = fs::remove_file(&new);
-            let (path, reason) = (self.path.display(), io_reason(&error));
+            let path = self.path.display();
+            let reason = io_reason(&error);
             format!(
                 "cannot save the configuration's last good copy as {path}: {reason}\n\
                  hint: set {DIRECTORY} to a directory that the gateway can write to"
@@ -82,7 +83,8 @@ impl LastGoodCopy {
 
     fn write_through(&self, new: &Path, text: &[u8]) -> io::Result<()> {
         let directory = self.path.parent().unwrap_or(Path::new("."));
-        let (mut builder, mut options) = (DirBuilder::new(), File::options());
+        let mut builder = DirBuilder::new();
+        let mut options = File::options();
         builder.recursive(true).mode(0o700).create(directory)?;
         let mut file = options.write(true).create_new(true).mode(0o600).open(new)?;
         file.write_all(text)?;

@@ -282,7 +282,8 @@ impl Settings {
         );
         let mut sections = Vec::new();
         // These settings have defaults that depend on whether there are destinations.
-        let (policy, fixed) = (&mut self.backend.policy, &before.backend.policy);
+        let policy = &mut self.backend.policy;
+        let fixed = &before.backend.policy;
         if (policy.is_consumed, policy.max_receives) != (fixed.is_consumed, fixed.max_receives) {
             (policy.is_consumed, policy.max_receives) = (fixed.is_consumed, fixed.max_receives);
             sections.push("the queue's retention, water marks and `max_receives`");

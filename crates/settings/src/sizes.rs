@@ -13,7 +13,8 @@ const ATTRIBUTES: usize = 12 << 10;
 /// Compares the maximum body size with the maximum message size. The check is skipped if the body limit has its default
 /// value and the message limit was not lowered.
 pub(super) fn contradiction(config: &Config) -> Option<Problem> {
-    let (body, message) = (config.server.max_body(), config.queue.max_message.0);
+    let body = config.server.max_body();
+    let message = config.queue.max_message.0;
     let is_chosen = body != ConnectionLimits::default().max_body || message < MAX_MESSAGE;
     if !is_chosen || config.payloads.is_some() || body == 0 || message == 0 {
         return None;

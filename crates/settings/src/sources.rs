@@ -58,7 +58,8 @@ impl LoadedConfig {
         environment: &impl Environment,
         context: &SourceContext<'_>,
     ) -> (Tenants, Problems) {
-        let (mut sources, mut changed) = (Vec::new(), Vec::new());
+        let mut sources = Vec::new();
+        let mut changed = Vec::new();
         for settings in self.settings.sources.iter() {
             match previous.unchanged(settings, plugins, environment) {
                 Some(source) => sources.push(source),
@@ -96,7 +97,8 @@ impl LoadedConfig {
             );
             problems.add_all(found);
             let metrics = about.telemetry.source(&settings.tenant, &settings.name);
-            let (tenant, name) = (settings.tenant.clone(), settings.name.clone());
+            let tenant = settings.tenant.clone();
+            let name = settings.name.clone();
             let quota = quotas.entry(tenant.to_string());
             let quota = quota.or_insert_with(|| Arc::new(TenantQuota::new(settings.limits)));
             Source {
@@ -395,7 +397,8 @@ pub(super) fn unguarded<'a>(
 /// Checks `key_hosts`. Reports hosts that the plugin does not list, and an empty list if the plugin needs to fetch
 /// keys.
 fn key_hosts(source: &SourceSettings, manifest: &Manifest, path: &KeyPath) -> Vec<Problem> {
-    let (plugin, path) = (&manifest.name, path.then("key_hosts"));
+    let plugin = &manifest.name;
+    let path = path.then("key_hosts");
     let known: Vec<_> = manifest
         .key_hosts
         .iter()
@@ -414,9 +417,10 @@ fn key_hosts(source: &SourceSettings, manifest: &Manifest, path: &KeyPath) -> Ve
         let hint =
             format!("write it as key_hosts = [\"{all}\"], or list only the hosts that you use");
         // This is only a warning if a token is configured, because a plugin may accept a token instead of a signature.
-        let problem = match source.secrets.entries().is_empty() {
-            true => Problem::error(path, what),
-            false => Problem::warning(path, what),
+        let problem = if source.secrets.entries().is_empty() {
+            Problem::error(path, what)
+        } else {
+            Problem::warning(path, what)
         };
         return vec![problem.hint(&hint)];
     }

@@ -71,10 +71,8 @@ impl Sso {
                 ),
             );
         }
-        let (admins, viewers) = (
-            users("admins", &self.admins, problems),
-            users("viewers", &self.viewers, problems),
-        );
+        let admins = users("admins", &self.admins, problems);
+        let viewers = users("viewers", &self.viewers, problems);
         if admins.is_empty() && viewers.is_empty() {
             let problem = Problem::error(at("admins"), "no user has a role");
             problems.add_new(problem.hint("list users in `admins` or `viewers`"));

@@ -50,12 +50,11 @@ pub(super) fn certificates(
     directory: &Path,
     problems: &mut Problems,
 ) -> Vec<CertificateSettings> {
-    let (mut all, server) = (Vec::new(), &config.server);
+    let mut all = Vec::new();
+    let server = &config.server;
     let mut add = |listener, section: &[&str], keys: [&str; 2], values: [&Option<String>; 2]| {
-        let (name, at) = (
-            section.join("."),
-            keys.map(|key| KeyPath::new(section).then(key)),
-        );
+        let name = section.join(".");
+        let at = keys.map(|key| KeyPath::new(section).then(key));
         let (index, what) = match values {
             [None, None] if keys[0] == "certificate" => (0, "this key is required".into()),
             [None, None] => return,

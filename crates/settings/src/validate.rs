@@ -28,7 +28,8 @@ use super::{Config, limits, listen, senders, sizes, tls, worker};
 pub(super) fn validate(mut config: Config, directory: &Path, problems: &mut Problems) -> Settings {
     let aws_proxy = super::proxy::read("aws", config.aws.proxy.as_deref(), directory, problems);
     let worker = WorkerSettings::take(&mut config, directory, aws_proxy.clone());
-    let (config, delivers) = (&config, worker.sections.delivers());
+    let config = &config;
+    let delivers = worker.sections.delivers();
     positive(config, problems);
     let queue_region = config
         .queue
@@ -221,7 +222,8 @@ fn fetch(config: &Config, directory: &Path, problems: &mut Problems) -> FetchSet
 
 /// Reports limits that are zero, which would block every request.
 fn positive(config: &Config, problems: &mut Problems) {
-    let (server, plugins) = (&config.server, &config.plugins);
+    let server = &config.server;
+    let plugins = &config.plugins;
     let zero = [
         ("server", "max_body", server.max_body() == 0),
         ("server", "max_header_bytes", server.max_header_bytes.0 == 0),

@@ -141,10 +141,8 @@ pub(super) fn unsearchable(
 
 /// Adds the problems of the worker's sections that can be found without secrets.
 pub(super) fn validate(settings: &Settings, problems: &mut Problems) {
-    let (sections, sources) = (
-        &settings.worker.sections,
-        routed(&settings.sources, problems),
-    );
+    let sections = &settings.worker.sections;
+    let sources = routed(&settings.sources, problems);
     let mut found = problems.none();
     found.add_all(sections.validate(&sources));
     if sections.delivers() && settings.backend.queue == QueueSettings::Memory {

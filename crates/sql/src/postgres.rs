@@ -172,11 +172,12 @@ impl PostgresConnection {
         let sql = "SELECT 1::bigint WHERE coalesce(
             (SELECT has_schema_privilege(oid, 'CREATE') FROM pg_namespace WHERE nspname = $1),
             has_database_privilege(current_database(), 'CREATE'))";
-        match self.query(sql.into(), &[schema.into()])?.is_empty() {
-            true => Err(SqlError::unanswered(format!(
+        if self.query(sql.into(), &[schema.into()])?.is_empty() {
+            Err(SqlError::unanswered(format!(
                 "the role cannot create tables in the schema `{schema}`\nhint: CREATE SCHEMA {schema} AUTHORIZATION ROLE_NAME"
-            ))),
-            false => Ok(()),
+            )))
+        } else {
+            Ok(())
         }
     }
 
@@ -184,9 +185,10 @@ impl PostgresConnection {
     pub fn create_schema(&self, schema: &str) -> Result<()> {
         // IF NOT EXISTS would require the privilege to create schemas.
         let sql = "SELECT 1::bigint FROM pg_namespace WHERE nspname = $1";
-        match self.query(sql.into(), &[schema.into()])?.is_empty() {
-            true => self.batch(&format!("CREATE SCHEMA \"{schema}\"")),
-            false => Ok(()),
+        if self.query(sql.into(), &[schema.into()])?.is_empty() {
+            self.batch(&format!("CREATE SCHEMA \"{schema}\""))
+        } else {
+            Ok(())
         }
     }
 }

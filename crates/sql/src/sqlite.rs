@@ -51,7 +51,8 @@ pub fn open(path: &Path, lock_timeout: Duration) -> Result<Connection> {
 /// Runs a statement whose parameters are written as `?1`, and returns its rows.
 pub fn query(connection: &Connection, sql: &str, parameters: &[Value]) -> Result<Vec<Row>> {
     let mut statement = connection.prepare_cached(sql)?;
-    let (columns, mut found) = (statement.column_count(), Vec::new());
+    let columns = statement.column_count();
+    let mut found = Vec::new();
     let mut rows = statement.query(params_from_iter(parameters))?;
     while let Some(row) = rows.next()? {
         let values = (0..columns).map(|column| match row.get_ref(column)? {

@@ -192,7 +192,8 @@ impl Telemetry {
 
     /// Removes the series that every source has, so that sources that come and go do not accumulate.
     pub fn remove_source(&self, metrics: &SourceMetrics) {
-        let (tenant, source) = (|| metrics.tenant.clone(), || metrics.source.clone());
+        let tenant = || metrics.tenant.clone();
+        let source = || metrics.source.clone();
         for outcome in OutcomeLabel::ALL {
             self.deliveries.remove(&metrics.outcome_labels(outcome));
         }

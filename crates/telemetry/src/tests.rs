@@ -48,7 +48,8 @@ fn metrics(text: &str) -> Vec<Metric> {
     for line in text.lines() {
         if let Some(help) = line.strip_prefix("# HELP ") {
             let (name, help) = help.split_once(' ').unwrap();
-            let (name, help) = (name.to_owned(), help.to_owned());
+            let name = name.to_owned();
+            let help = help.to_owned();
             metrics.push(Metric {
                 name,
                 help,

@@ -182,7 +182,8 @@ impl Container {
         if entries.len() > MAX_SCANNED {
             return self.names(entries).get_item(key).ok()?.as_usize();
         }
-        let (text, wanted) = (self.text(), key.as_str()?);
+        let text = self.text();
+        let wanted = key.as_str()?;
         entries.iter().rposition(|Entry { span, .. }| {
             let inner = span.name.start + 1..span.name.end - 1;
             if span.is_escaped {

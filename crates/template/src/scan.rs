@@ -25,7 +25,8 @@ pub fn for_each_entry(
     text: &str,
     mut visit: impl FnMut(EntrySpan) -> Result<(), Error>,
 ) -> Result<(), Error> {
-    let (bytes, invalid) = (text.as_bytes(), || syntax_error(text));
+    let bytes = text.as_bytes();
+    let invalid = || syntax_error(text);
     let mut at = space(bytes, 0);
     let close = closing_bracket(byte(bytes, at)).ok_or_else(invalid)?;
     at = space(bytes, at + 1);
@@ -175,7 +176,8 @@ fn number(bytes: &[u8], mut at: usize) -> Option<usize> {
 /// Does not recurse, so the value may have any depth.
 fn value(bytes: &[u8], mut at: usize) -> Option<usize> {
     // The closing brackets of the innermost open container, and of those around it.
-    let (mut innermost, mut outer) = (None, Vec::new());
+    let mut innermost = None;
+    let mut outer = Vec::new();
     loop {
         if innermost == Some(b'}') {
             at = colon(bytes, string(bytes, at)?.0)?;

@@ -85,8 +85,10 @@ pub fn validate(source: &str, format: Format) -> Result<Analysis, String> {
 /// Enforces the limits on tokens, and replaces the operator `*`. The compiler evaluates constants, and nested repetitions
 /// would take exponential time.
 fn without_repetition(source: &str, is_condition: bool) -> Result<String, String> {
-    let (mut replaced, mut tokens, mut branches, mut starts_argument) =
-        (source.to_owned(), 0, 0, false);
+    let mut replaced = source.to_owned();
+    let mut tokens = 0;
+    let mut branches = 0;
+    let mut starts_argument = false;
     for token in tokenize(source, is_condition, SyntaxConfig::default()) {
         let (token, span) = token.map_err(|error| describe(&error))?;
         match token {

@@ -103,7 +103,9 @@ impl AcmeRenewer {
     }
 
     async fn run(self) {
-        let (mut delay, mut not_before, mut unsaved) = (FIRST_RETRY, Instant::now(), None);
+        let mut delay = FIRST_RETRY;
+        let mut not_before = Instant::now();
+        let mut unsaved = None;
         loop {
             if !self.is_due() && unsaved.is_none() {
                 (delay, not_before) = (FIRST_RETRY, Instant::now());
@@ -132,7 +134,8 @@ impl AcmeRenewer {
 
     /// Returns whether a new certificate is needed, and updates the metrics of the current one.
     fn is_due(&self) -> bool {
-        let (now, domains) = (self.clock.wall_ms() / 1000, &self.settings.domains);
+        let now = self.clock.wall_ms() / 1000;
+        let domains = &self.settings.domains;
         self.listener
             .certificates
             .automatic
@@ -175,7 +178,8 @@ impl AcmeRenewer {
 
     /// Orders and installs a certificate. Returns it with its key, in PEM format.
     async fn order(&self) -> Result<Zeroizing<String>, AcmeError> {
-        let (settings, certificates) = (&self.settings, &self.listener.certificates);
+        let settings = &self.settings;
+        let certificates = &self.listener.certificates;
         tracing::info!(target: LOG_TARGET, certificate = NAME, domains = settings.domains.join(" "), "ordering a certificate");
         let ordered = timeout(
             ORDER_TIMEOUT,

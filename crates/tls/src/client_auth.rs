@@ -67,9 +67,10 @@ impl ClientCertVerifier for DeferredVerifier {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        match is_supported(certificate) {
-            true => verify_tls12_signature(message, certificate, signed, &self.0),
-            false => Ok(HandshakeSignatureValid::assertion()),
+        if is_supported(certificate) {
+            verify_tls12_signature(message, certificate, signed, &self.0)
+        } else {
+            Ok(HandshakeSignatureValid::assertion())
         }
     }
 
@@ -79,9 +80,10 @@ impl ClientCertVerifier for DeferredVerifier {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        match is_supported(certificate) {
-            true => verify_tls13_signature(message, certificate, signed, &self.0),
-            false => Ok(HandshakeSignatureValid::assertion()),
+        if is_supported(certificate) {
+            verify_tls13_signature(message, certificate, signed, &self.0)
+        } else {
+            Ok(HandshakeSignatureValid::assertion())
         }
     }
 
@@ -155,12 +157,13 @@ impl ClientCertificateRule {
                 allowed == name || (!name.contains(':') && allowed.eq_ignore_ascii_case(name))
             })
         };
-        match names.iter().any(is_allowed) {
-            true => Ok(()),
-            false => Err(format!(
+        if names.iter().any(is_allowed) {
+            Ok(())
+        } else {
+            Err(format!(
                 "the client certificate is for {:.256}, which `client_certificate.names` does not list",
                 format!("{names:?}")
-            )),
+            ))
         }
     }
 }

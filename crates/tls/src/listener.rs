@@ -47,7 +47,8 @@ impl ResolvesServerCert for CertificateSet {
         {
             return self.challenges.get(name).map(|key| Arc::clone(&key));
         }
-        let (configured, automatic) = (self.configured.load(), self.automatic.load());
+        let configured = self.configured.load();
+        let automatic = self.automatic.load();
         // The automatic certificate is first, so that it takes over from a configured one for the same name.
         let find = |matches: &dyn Fn(&String) -> bool| {
             automatic

@@ -38,7 +38,8 @@ impl SpanIds {
 
     pub fn traceparent(self) -> String {
         // Every message needs this text, and the encoder of `Uuid` is much faster than `format!`.
-        let (mut trace, mut span) = ([0; 32], [0; 32]);
+        let mut trace = [0; 32];
+        let mut span = [0; 32];
         let span = &Uuid::from_u64_pair(0, self.span)
             .simple()
             .encode_lower(&mut span)[16..];

@@ -26,7 +26,8 @@ impl<T: Send + 'static> Batcher<T> {
     {
         let (sender, mut calls) = mpsc::unbounded_channel::<(T, oneshot::Sender<EntryResult>)>();
         tokio::spawn(async move {
-            let (mut requests, mut batch) = (JoinSet::new(), Vec::new());
+            let mut requests = JoinSet::new();
+            let mut batch = Vec::new();
             while calls.recv_many(&mut batch, BATCH).await > 0 {
                 let mut linger = std::pin::pin!(sleep(LINGER));
                 while requests.try_join_next().is_some() {}

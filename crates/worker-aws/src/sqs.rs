@@ -53,7 +53,9 @@ impl QueueSettings {
     /// `us-east-1`.
     pub fn at(url: &str, visibility: Duration) -> Self {
         let endpoint = url.parse::<http::Uri>().ok().and_then(|uri| {
-            let (host, scheme, authority) = (uri.host()?, uri.scheme()?, uri.authority()?);
+            let host = uri.host()?;
+            let scheme = uri.scheme()?;
+            let authority = uri.authority()?;
             let is_aws = host.ends_with(".amazonaws.com") || host.ends_with(".amazonaws.com.cn");
             (!is_aws).then(|| format!("{scheme}://{authority}"))
         });
@@ -159,9 +161,11 @@ impl Sqs {
             retry: RetryConfig::disabled(),
         };
         let client = Client::from_conf(settings.client_config(&calls.config_through(proxy).await));
-        let (sqs, url) = (client.clone(), settings.url.clone());
+        let sqs = client.clone();
+        let url = settings.url.clone();
         let deletions = Batcher::start(move |entries| delete(sqs.clone(), url.clone(), entries));
-        let (sqs, url) = (client.clone(), settings.url.clone());
+        let sqs = client.clone();
+        let url = settings.url.clone();
         let hidings = Batcher::start(move |entries| hide(sqs.clone(), url.clone(), entries));
         Self {
             deletions,
@@ -278,9 +282,10 @@ fn answers<'a>(
             "InvalidParameterValue",
             "MessageNotInflight",
         ];
-        Err(match lost.iter().any(|lost| code.ends_with(lost)) {
-            true => BrokerError::Lost(code),
-            false => BrokerError::Unavailable(code),
+        Err(if lost.iter().any(|lost| code.ends_with(lost)) {
+            BrokerError::Lost(code)
+        } else {
+            BrokerError::Unavailable(code)
         })
     };
     (0..count).map(answer).collect()

@@ -177,10 +177,12 @@ impl<D: Deliver> StandaloneWorker<D> {
                 worker.record_admin_address(at);
                 listens(at);
             });
-            let (listener, worker, access) =
-                (listener.await?, Arc::clone(&worker), Arc::new(self.access));
+            let listener = listener.await?;
+            let worker = Arc::clone(&worker);
+            let access = Arc::new(self.access);
             tasks.spawn(admin::serve(listener, move |request| {
-                let (worker, access) = (Arc::clone(&worker), Arc::clone(&access));
+                let worker = Arc::clone(&worker);
+                let access = Arc::clone(&access);
                 async move {
                     let routing = worker.work.routing.load_full();
                     AdminRoutes::of(&worker.work, &routing)

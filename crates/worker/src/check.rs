@@ -20,7 +20,8 @@ impl WorkerPlan {
     /// Checks the worker's backends with queues that are reached over the network. `limits` names the table that has
     /// the key `dead_letters`.
     pub async fn check_remote(&self, queues: &RemoteQueues, limits: &str) -> Vec<Problem> {
-        let (clients, mut problems) = (queues.clients().await, Vec::new());
+        let clients = queues.clients().await;
+        let mut problems = Vec::new();
         let (has_backlog, parking) = Box::pin(self.check_parking()).await;
         let at = KeyPath::new(&["queue"]);
         let unreachable = |settings: &QueueSettings, error| {
@@ -37,15 +38,16 @@ impl WorkerPlan {
                         ));
                     }
                     if redrive.is_some() && dead.is_none() {
-                        let (what, key) = match *settings == queues.events {
-                            true => (
+                        let (what, key) = if *settings == queues.events {
+                            (
                                 "this queue's dead letters".to_owned(),
                                 format!("`{limits}.dead_letters`"),
-                            ),
-                            false => (
+                            )
+                        } else {
+                            (
                                 format!("the dead letters of {}", settings.url),
                                 "its `dead_letters`".to_owned(),
-                            ),
+                            )
                         };
                         let problem = Problem::warning(
                             at.clone(),
@@ -72,13 +74,14 @@ impl WorkerPlan {
             .map(|(queue, dead)| (queue, dead.as_ref()))
             .collect();
         // An unreachable queue has already been reported.
-        let retentions = match self
+        let retentions = if self
             .routing
             .iter()
             .any(|(_, to)| to.destination.call.processed().is_some())
         {
-            true => prune::retentions(&clients).await.ok(),
-            false => None,
+            prune::retentions(&clients).await.ok()
+        } else {
+            None
         };
         if parking.is_empty() {
             problems.extend(Box::pin(self.check_recorded_queues(queues)).await);

@@ -241,7 +241,8 @@ fn run(source: &ConfigSource, out: &mut dyn Write) -> Result<(), CommandError> {
     let (loaded, file) = source.load()?;
     hookgate_process::limits::raise_open_files();
     let _traces = hookgate_trace::start("hookgate-worker");
-    let (worker, stop) = (loaded.settings, CancellationToken::new());
+    let worker = loaded.settings;
+    let stop = CancellationToken::new();
     warn_of(&loaded.problems);
     if source.to.is_some() {
         // `--to` is meant for development, so migrate automatically instead of requiring a separate command.
@@ -261,7 +262,8 @@ fn run(source: &ConfigSource, out: &mut dyn Write) -> Result<(), CommandError> {
             tracing::info!(target: LOG_TARGET, "the schema `hookgate` {migrated}");
         }
     }
-    let (queue, fixed) = (worker.queues.events.url.clone(), FixedSettings::of(&worker));
+    let queue = worker.queues.events.url.clone();
+    let fixed = FixedSettings::of(&worker);
     let listens = |at| {
         tracing::info!(target: LOG_TARGET, queue, "taking events");
         ready(at, out);

@@ -277,16 +277,14 @@ fn worker(file: &File, loader: &mut Loader<'_>) -> Option<DeclaredWorker> {
     }
     let [events, dead_letters] = queue_pair(queue, &at, [&queue.url, &queue.dead_letters], loader);
     let (destinations, declarations) = destinations::read(file, loader);
-    let routes =
-        match file.routes.is_empty() && file.tenants.values().all(|of| of.routes.is_empty()) {
-            true => {
-                let what = "no routes are configured, so every event would be parked\n\
+    let routes = if file.routes.is_empty() && file.tenants.values().all(|of| of.routes.is_empty()) {
+        let what = "no routes are configured, so every event would be parked\n\
                 hint: add [[routes]] with to = [\"NAME\"]";
-                loader.error(KeyPath::new(&["routes"]), what);
-                Vec::new()
-            }
-            false => routes::read(file, loader),
-        };
+        loader.error(KeyPath::new(&["routes"]), what);
+        Vec::new()
+    } else {
+        routes::read(file, loader)
+    };
     let index = routes::index(file, &routes);
     let worker = Worker {
         destinations,
@@ -387,9 +385,10 @@ fn migration_targets(
         loader.error(KeyPath::new(&["databases"]), what);
     }
     let mut databases = databases(file, loader);
-    let parking = match file.outbox.is_none() && databases.len() == file.databases.len() {
-        true => Some(parking(file, loader)?),
-        false => None,
+    let parking = if file.outbox.is_none() && databases.len() == file.databases.len() {
+        Some(parking(file, loader)?)
+    } else {
+        None
     };
     // The history and the control store create their own schemas, and their roles may not be allowed to create another.
     let of_history = file
@@ -459,7 +458,8 @@ fn refuse_unused(file: &File, loader: &mut Loader<'_>) {
 }
 
 fn parking(file: &File, loader: &mut Loader<'_>) -> Option<ParkingSettings> {
-    let (written, at) = (&file.parking, |key| KeyPath::new(&["parking", key]));
+    let written = &file.parking;
+    let at = |key| KeyPath::new(&["parking", key]);
     if written.database.is_some() && (written.path.is_some() || written.table.is_some()) {
         let what = "this key cannot be combined with `parking.path` or `parking.table`\n\
             hint: set only one of the three keys";

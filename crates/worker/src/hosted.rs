@@ -106,7 +106,8 @@ impl DestinationStatus {
         let size = backlog
             .and_then(|runtime| runtime.backlog.snapshot.load().sizes.get(name).copied())
             .unwrap_or_default();
-        let (breaker, unusable) = (&active.destination.breaker, &active.declaration.error);
+        let breaker = &active.destination.breaker;
+        let unusable = &active.declaration.error;
         let error = unusable.clone().or_else(|| active.current_error());
         let state = match (unusable, &error) {
             (Some(_), _) => "unavailable",

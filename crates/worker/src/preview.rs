@@ -137,7 +137,8 @@ impl Previewer {
     pub async fn run(&self, message: &Message, fetched: Option<&[u8]>) -> Result<Preview, String> {
         let mut event = Received::read(message).map_err(|error| error.to_string())?;
         mask_signatures(&mut event, &KeptNames::of(message));
-        let (mut preview, cache) = (Preview::default(), InputCache::default());
+        let mut preview = Preview::default();
+        let cache = InputCache::default();
         for previewed in &self.routes {
             let (result, reason) = previewed.result(&event, &cache).await;
             let mut to = previewed.route.to.clone();
@@ -237,12 +238,12 @@ impl PreviewedDestination {
                 ..Item::default()
             });
         }
-        let (items, mut bytes) = (self.reshaper.transformed(event, resource).await?, 0);
+        let items = self.reshaper.transformed(event, resource).await?;
+        let mut bytes = 0;
         shown.items = items.len();
         for index in 0..items.len().min(MAX_REQUESTS) {
-            let (item, locate) = (items.event(event, index), |failed| {
-                items.locate(failed, index)
-            });
+            let item = items.event(event, index);
+            let locate = |failed| items.locate(failed, index);
             let rendered = self
                 .reshaper
                 .render(&items, &item, cache)

@@ -72,7 +72,8 @@ impl Relay {
     /// Publishes rows until `stop` is cancelled, then drains. Calls `listens` with the admin listener's address.
     pub async fn run(self, listens: impl FnOnce(SocketAddr)) -> Result<(), StartError> {
         let listener = admin::listen(self.admin, listens).await?;
-        let (relay, mut tasks) = (Arc::new(self), JoinSet::new());
+        let relay = Arc::new(self);
+        let mut tasks = JoinSet::new();
         let served = Arc::clone(&relay);
         tasks.spawn(admin::serve(listener, move |request| {
             let relay = Arc::clone(&served);
@@ -104,7 +105,8 @@ impl Relay {
 
     /// Publishes one destination's rows, visiting the keys round-robin in name order.
     async fn publish(self: &Arc<Self>, lane: &DestinationLimits) {
-        let (mut tasks, mut after) = (JoinSet::new(), String::new());
+        let mut tasks = JoinSet::new();
+        let mut after = String::new();
         while !self.stop.is_cancelled() {
             while tasks.try_join_next().is_some() {}
             let room = lane.at_once - tasks.len();
@@ -213,8 +215,11 @@ impl Relay {
         failed: &FailedAttempt,
     ) -> Result<(), Failure> {
         let next = retries.record(failed, destination, &self.backoff);
-        let (position, key, attempts) = (row.position, &row.key, retries.counted);
-        let (mut error, mut wait) = (failed.failure.to_string(), None);
+        let position = row.position;
+        let key = &row.key;
+        let attempts = retries.counted;
+        let mut error = failed.failure.to_string();
+        let mut wait = None;
         match next {
             NextStep::Retry(delay) => {
                 wait = Some(delay);

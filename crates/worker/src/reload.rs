@@ -28,7 +28,8 @@ pub(crate) struct FixedSettings {
 
 impl FixedSettings {
     pub fn of(worker: &StandaloneWorker<ConfiguredDestination>) -> Self {
-        let (queues, access) = (worker.queues.clone(), &worker.access);
+        let queues = worker.queues.clone();
+        let access = &worker.access;
         Self {
             queues: (
                 queues.events,

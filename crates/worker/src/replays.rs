@@ -94,7 +94,8 @@ pub(crate) async fn run<D: Deliver, P: Parking>(
 }
 
 async fn run_job<D: Deliver, P: Parking>(mut job: Job<D, P>) -> EarlierFailures {
-    let (replay, request) = (job.replay.id, &job.replay.request);
+    let replay = job.replay.id;
+    let request = &job.replay.request;
     tracing::info!(
         target: LOG_TARGET,
         replay,
@@ -158,7 +159,8 @@ impl<D: Deliver, P: Parking> Scheduler<D, P> {
         let mut unfinished = store
             .call(hookgate_history::HistoryStore::unfinished_replays)
             .await?;
-        let (before, now) = (std::mem::take(&mut self.renewals), Instant::now());
+        let before = std::mem::take(&mut self.renewals);
+        let now = Instant::now();
         let mut taken = std::mem::take(&mut self.taken);
         self.taken.extend(
             unfinished

@@ -78,7 +78,8 @@ pub(crate) async fn send(http: &Http, reshaper: Option<&Reshaper>, id: &str) -> 
         context: synthetic_context("hookgate", id, now),
         body: BODY.into(),
     };
-    let (mut response, started) = (ResponseCapture::default(), Instant::now());
+    let mut response = ResponseCapture::default();
+    let started = Instant::now();
     let sent = Box::pin(async {
         let rendered = reshaper
             .unwrap_or(&Reshaper::default())

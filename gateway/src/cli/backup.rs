@@ -248,7 +248,8 @@ fn with_progress<T: Send, E: Send>(
             match results.recv_timeout(PROGRESS) {
                 Ok(result) => copied.push(result?),
                 Err(RecvTimeoutError::Timeout) => {
-                    let (written, seconds) = (size(root), began.elapsed().as_secs());
+                    let written = size(root);
+                    let seconds = began.elapsed().as_secs();
                     let _ = writeln!(err, "copying and checking: {written} after {seconds} s");
                     let _ = err.flush();
                 }

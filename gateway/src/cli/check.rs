@@ -25,15 +25,17 @@ pub struct CheckCommand {
 
 /// Prints the problems. Returns exit code 78 if any of them is an error.
 pub(super) fn run(check: &CheckCommand, out: &mut dyn Write) -> u8 {
-    let reach = match check.offline {
-        true => CheckScope::Offline,
-        false => CheckScope::Live,
+    let reach = if check.offline {
+        CheckScope::Offline
+    } else {
+        CheckScope::Live
     };
     let mut problems = hookgate_service::check_role(&check.file.config, reach, check.role);
     problems.escalate();
-    let _ = match check.json {
-        true => writeln!(out, "{}", problems.to_json()),
-        false => writeln!(out, "{problems}"),
+    let _ = if check.json {
+        writeln!(out, "{}", problems.to_json())
+    } else {
+        writeln!(out, "{problems}")
     };
     if problems.has_errors() { CONFIG } else { OK }
 }

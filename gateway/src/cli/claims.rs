@@ -316,9 +316,10 @@ async fn ask_gateway<T: DeserializeOwned>(
     target: &str,
     forgets: bool,
 ) -> Result<T, ClaimsError> {
-    let (status, body) = match forgets {
-        true => client::post_as(token, admin, target, FORGET_HEADER).await?,
-        false => client::get_as(token, admin, target).await?,
+    let (status, body) = if forgets {
+        client::post_as(token, admin, target, FORGET_HEADER).await?
+    } else {
+        client::get_as(token, admin, target).await?
     };
     let text = String::from_utf8_lossy(&body);
     let refused = || ClaimsError::Store(format!("the gateway responded with {status}: {text}"));

@@ -307,7 +307,8 @@ fn row(event: &Value) -> [String; 7] {
 }
 
 fn show(admin: &AdminAddress, sequence: u64, out: &mut dyn Write) -> Result<(), AdminClientError> {
-    let (from, any) = (admin.resolve()?, EventFilter::default());
+    let from = admin.resolve()?;
+    let any = EventFilter::default();
     let found = page(&from, sequence.saturating_sub(1), 1, &any);
     let (events, _) = runtime()?.block_on(found)?;
     match events.first() {

@@ -57,9 +57,10 @@ enum HealthError {
 /// Returns exit code 0 if the gateway is ready and 1 otherwise. Container engines accept no other codes from a health
 /// check.
 pub(super) fn run(command: &HealthCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
-    let result = match command.live {
-        true => is_live(&command.admin, out),
-        false => ask(&command.admin).and_then(|answer| tell(&answer, command.json, out, err)),
+    let result = if command.live {
+        is_live(&command.admin, out)
+    } else {
+        ask(&command.admin).and_then(|answer| tell(&answer, command.json, out, err))
     };
     let result = result.map_err(|error| match error {
         HealthError::Address(error) => error,
@@ -123,9 +124,10 @@ fn tell(
             writeln!(err, "warning: {warning}")?;
         }
     }
-    match answer.is_ready {
-        true => Ok(()),
-        false => Err(HealthError::NotReady(reason(&answer.says))),
+    if answer.is_ready {
+        Ok(())
+    } else {
+        Err(HealthError::NotReady(reason(&answer.says)))
     }
 }
 

@@ -228,7 +228,8 @@ fn erase_event(
     let (timelines, _) = find(&mut store, id, within, err)?;
     let source = &timelines[0].source;
     if let Some(other) = timelines.iter().find(|timeline| timeline.source != *source) {
-        let (source, other) = (escape::line(source), escape::line(&other.source));
+        let source = escape::line(source);
+        let other = escape::line(&other.source);
         return Err(AdminClientError::Absent(format!(
             "both {source} and {other} have an event with this id\nhint: select one with `--source`"
         )));
@@ -246,10 +247,8 @@ fn erase_tenant(
     out: &mut dyn Write,
     err: &mut dyn Write,
 ) -> Result<(), AdminClientError> {
-    let (tenant, mut line) = (
-        within.tenant.as_deref().unwrap_or_default(),
-        progress::Progress::new(err),
-    );
+    let tenant = within.tenant.as_deref().unwrap_or_default();
+    let mut line = progress::Progress::new(err);
     let progress = move |erased| line.show(|| format!("{} erased so far", count(erased, "event")));
     let erased = within
         .open()?

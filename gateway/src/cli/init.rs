@@ -72,10 +72,8 @@ pub(super) fn run(init: &InitCommand, out: &mut dyn Write, err: &mut dyn Write) 
 impl InitCommand {
     /// Returns the provider's manifest, if the arguments have everything that it requires.
     fn manifest(&self) -> Result<Manifest, String> {
-        let (registry, wanted) = (
-            Registry::default(),
-            self.provider.trim().to_ascii_lowercase(),
-        );
+        let registry = Registry::default();
+        let wanted = self.provider.trim().to_ascii_lowercase();
         let Some(manifest) = registry.manifest(&wanted) else {
             let all = registry.manifests();
             let hint = Some(nearest(
@@ -104,12 +102,13 @@ impl InitCommand {
         if manifest.needs_public_url && self.public_url.is_none() {
             hints.push(format!("add `--public-url https://HOST/in/{}/{wanted}`, because the provider signs that URL", self.tenant));
         }
-        match hints.is_empty() {
-            true => Ok(manifest),
-            false => Err(format!(
+        if hints.is_empty() {
+            Ok(manifest)
+        } else {
+            Err(format!(
                 "the provider `{wanted}` needs more settings\nhint: {}",
                 hints.join("\nhint: ")
-            )),
+            ))
         }
     }
 }
@@ -173,7 +172,8 @@ fn write(template: &Template<'_>) -> Result<Vec<FileOutcome>, String> {
 }
 
 fn print(template: &Template<'_>, files: &[FileOutcome], out: &mut dyn Write) -> io::Result<()> {
-    let (init, provider) = (template.init, &template.manifest.name);
+    let init = template.init;
+    let provider = &template.manifest.name;
     for file in files {
         writeln!(out, "{file}")?;
     }
@@ -188,7 +188,8 @@ fn print(template: &Template<'_>, files: &[FileOutcome], out: &mut dyn Write) ->
     )?;
     for (secret, file) in template.secrets() {
         let file = init.config.with_file_name(file);
-        let (file, description) = (file.display(), &secret.description);
+        let file = file.display();
+        let description = &secret.description;
         match secret.kind {
             SecretKind::PublicKey => writeln!(
                 out,
@@ -209,9 +210,10 @@ fn print(template: &Template<'_>, files: &[FileOutcome], out: &mut dyn Write) ->
         "\nThe console is at http://127.0.0.1:8082 and the management API at /api/v1 there. The admin token is in {}.",
         token.display()
     )?;
-    let named = match init.config == Path::new("hookgate.toml") {
-        true => "",
-        false => " (pass the same `--config` to each command)",
+    let named = if init.config == Path::new("hookgate.toml") {
+        ""
+    } else {
+        " (pass the same `--config` to each command)"
     };
     let send = format!("hookgate send {source}");
     let can_send = template
@@ -230,9 +232,10 @@ fn print(template: &Template<'_>, files: &[FileOutcome], out: &mut dyn Write) ->
             ("hookgate events list", "shows the events in the queue"),
         ],
     };
-    let test = match can_send {
-        true => (send.as_str(), "sends a signed test event"),
-        false => ("hookgate check", "reports what is still missing"),
+    let test = if can_send {
+        (send.as_str(), "sends a signed test event")
+    } else {
+        ("hookgate check", "reports what is still missing")
     };
     writeln!(out, "\nNext{named}:")?;
     for (command, effect) in [steps[0], test, steps[1]] {

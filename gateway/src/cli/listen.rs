@@ -187,7 +187,8 @@ impl EventForwarder<'_> {
     }
 
     async fn take(&mut self, event: ListedEvent) -> Result<(), AdminClientError> {
-        let (sequence, attributes) = (event.sequence, event.attributes.into_iter());
+        let sequence = event.sequence;
+        let attributes = event.attributes.into_iter();
         let mut message = Message {
             deduplication_id: event.deduplication_id,
             group_id: event.group_id,
@@ -248,7 +249,8 @@ impl EventForwarder<'_> {
             Ok(head) => head,
             Err(error) => return self.say(&format!("  not sent: {error}")),
         };
-        let (body, mut is_told) = (bytes::Bytes::copy_from_slice(&event.body), false);
+        let body = bytes::Bytes::copy_from_slice(&event.body);
+        let mut is_told = false;
         let failure = loop {
             match client::deliver(
                 &to,
@@ -277,7 +279,8 @@ impl EventForwarder<'_> {
                 }
             }
         };
-        let (failure, before) = (failure.trim_end(), sequence.saturating_sub(1));
+        let failure = failure.trim_end();
+        let before = sequence.saturating_sub(1);
         self.say(&format!(
             "  -> {failure}; `--after {before}` sends it again"
         ))

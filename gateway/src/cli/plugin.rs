@@ -222,7 +222,8 @@ pub fn run(
             let presets = options.as_deref().map(vectors::read_options).transpose()?;
             let vectors = vectors.as_deref().map(vectors::read).transpose()?;
             let given = PluginFile::read(&file)?;
-            let (vectors, presets) = (vectors.unwrap_or_default(), presets.unwrap_or_default());
+            let vectors = vectors.unwrap_or_default();
+            let presets = presets.unwrap_or_default();
             let loaded = bench::LoadedPlugin::of(&given, &upon, limits)?;
             bench::run(&loaded, &vectors, &presets, out)
         }
@@ -319,7 +320,8 @@ fn build_plugins(
         let _ = writeln!(err, "{line}").and_then(|()| err.flush());
     })?;
     for plugin in built {
-        let (path, bytes) = (plugin.path.display(), plugin.bytes);
+        let path = plugin.path.display();
+        let bytes = plugin.bytes;
         writeln!(out, "{}: {path}, {bytes} bytes", plugin.name)?;
     }
     Ok(CommandOutcome::Good)

@@ -85,7 +85,8 @@ fn new_key(
     out: &mut dyn Write,
     err: &mut dyn Write,
 ) -> Result<(), KeysError> {
-    let (listener, none) = (settings.consumers.as_ref(), BTreeMap::new());
+    let listener = settings.consumers.as_ref();
+    let none = BTreeMap::new();
     let configured = listener.map_or(&none, |listener| &listener.access_keys);
     let place_of = |id: &str| {
         let beside =

@@ -91,14 +91,16 @@ impl RecordCommand {
             providers,
             left: self.limit,
         };
-        let (at, folder) = (listener.local_addr()?, self.out.display());
+        let at = listener.local_addr()?;
+        let folder = self.out.display();
         writeln!(
             out,
             "ready: deliveries to http://{at} go on to {to}, and into {folder}"
         )?;
         let limits = settings.http.clone();
         let (recorder, mut seen) = Recorder::new(to, limits.clone());
-        let (recorder, never) = (Arc::new(recorder), std::future::pending());
+        let recorder = Arc::new(recorder);
+        let never = std::future::pending();
         tokio::spawn(hookgate_listeners::serve(
             listener,
             None,
@@ -149,7 +151,8 @@ impl RecordingWriter {
         };
         let kept = self.write(exchange);
         let kept = kept.unwrap_or_else(|why| format!("not saved: {why}"));
-        let (method, path) = (&exchange.method, shown(&exchange.target));
+        let method = &exchange.method;
+        let path = shown(&exchange.target);
         format!("{method} {path}  {answer}  {kept}")
     }
 

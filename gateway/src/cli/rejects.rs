@@ -118,7 +118,8 @@ fn print(
         RejectsCommand::Show { delivery, .. } => (1, *delivery),
     };
     let get = |limit| -> Result<Value, AdminClientError> {
-        let (from, runtime) = (admin.resolve()?, runtime()?);
+        let from = admin.resolve()?;
+        let runtime = runtime()?;
         match delivery {
             Some(id) => Ok(
                 json!({ "rejects": [runtime.block_on(from.get::<Value>(&format!("/rejects/{id}")))?] }),
@@ -167,14 +168,16 @@ fn list(page: &Value, out: &mut dyn Write) -> io::Result<()> {
         let titles = ["TIME", "DELIVERY", "SOURCE", "STATUS", "KIND", "REASON"];
         table::write(&titles.map(str::to_owned), &rows, out)?;
     }
-    let (listed, total) = (rows.len() as u64, page["total"].as_u64().unwrap_or(0));
+    let listed = rows.len() as u64;
+    let total = page["total"].as_u64().unwrap_or(0);
     let plural = if total == 1 { "" } else { "s" };
-    match listed < total {
-        true => writeln!(
+    if listed < total {
+        writeln!(
             out,
             "the newest {listed} of {total} rejection{plural}; to see all, use `--limit {total}`"
-        ),
-        false => writeln!(out, "{total} rejection{plural}"),
+        )
+    } else {
+        writeln!(out, "{total} rejection{plural}")
     }
 }
 
@@ -223,7 +226,8 @@ fn show(reject: &Value, out: &mut dyn Write) -> io::Result<()> {
         };
         return line("request", why);
     }
-    let (method, path) = (text(&request["method"]), text(&request["path"]));
+    let method = text(&request["method"]);
+    let path = text(&request["path"]);
     line("request", &format!("{method} {path}"))?;
     let digest = request["body_sha256"].as_str();
     let digest = digest.map_or("no digest".into(), |hex| format!("SHA-256 {hex}"));

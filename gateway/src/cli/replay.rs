@@ -86,7 +86,8 @@ impl ReplayCommand {
             .sign
             .then(|| ConfiguredSources::of(loaded))
             .transpose()?;
-        let (runtime, mut odd) = (runtime()?, 0);
+        let runtime = runtime()?;
+        let mut odd = 0;
         for file in &files {
             for (mut request, expect) in read(file)? {
                 if let (Some(sources), Expectation::Valid) = (&sources, expect) {
@@ -161,7 +162,8 @@ fn signed(
     file: &Path,
 ) -> Result<SampleRequest, ReplayError> {
     let name = source_of(old);
-    let (source, path) = (sources.get(name)?, format!("/in/{name}"));
+    let source = sources.get(name)?;
+    let path = format!("/in/{name}");
     let signed = sample::sign_again(
         source.plugin,
         source.setup,

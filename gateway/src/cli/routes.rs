@@ -88,7 +88,8 @@ fn api_tenant(loaded: &LoadedConfig, name: &str) -> Result<Option<TenantConfig>,
 
 /// Returns the reason why the event would be parked, if it would be.
 fn parking_reason(preview: &EventPreview, is_notification: bool) -> Option<&'static str> {
-    let (routes, destinations) = (&preview.routes, &preview.destinations);
+    let routes = &preview.routes;
+    let destinations = &preview.destinations;
     if routes.iter().any(|route| route.result == "failed") {
         Some("a filter failed")
     } else if destinations.iter().any(|to| to.error.is_some()) {

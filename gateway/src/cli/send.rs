@@ -87,11 +87,13 @@ impl SendCommand {
         let source = sources.get(&name)?;
         let to = source::gateway(self.to.as_deref(), &loaded.settings)?;
         let body = self.body.as_deref().map(read).transpose()?;
-        let (runtime, mut good) = (runtime()?, true);
+        let runtime = runtime()?;
+        let mut good = true;
         for _ in 0..self.count {
             let draft = self.draft(&name, body.clone());
             let request = sample::sign(source.plugin, source.setup, &draft)?;
-            let (method, path) = (&request.method, request.shown_target());
+            let method = &request.method;
+            let path = request.shown_target();
             writeln!(out, "{method} {to}{path}")?;
             let reply = runtime.block_on(post(&to, request))?;
             show(&reply, out)?;

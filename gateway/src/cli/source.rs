@@ -110,7 +110,8 @@ impl<'a> ConfiguredSources<'a> {
     pub(super) fn of(loaded: &'a LoadedConfig) -> Result<Self, SourceError> {
         let sandbox = Sandbox::new(loaded.settings.plugin.clone())?;
         let (registry, _) = loaded.plugins(&sandbox);
-        let (clock, telemetry): (SharedClock, _) = (Arc::new(SystemClock), Arc::default());
+        let clock: SharedClock = Arc::new(SystemClock);
+        let telemetry = Arc::default();
         let (keys, _) = loaded.keys(&clock, &telemetry);
         let secrets =
             AwsEnvironment::secrets_of(&loaded.settings, loaded.settings.source_secrets());

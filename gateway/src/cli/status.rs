@@ -32,9 +32,10 @@ pub(super) fn run(command: &StatusCommand, out: &mut dyn Write, err: &mut dyn Wr
     let mut show = || -> Result<(), AdminClientError> {
         let report: StatusReport =
             runtime()?.block_on(command.admin.resolve_despite_errors()?.get("/status"))?;
-        Ok(match command.json {
-            true => writeln!(out, "{}", serde_json::json!(report)),
-            false => print(report, out),
+        Ok(if command.json {
+            writeln!(out, "{}", serde_json::json!(report))
+        } else {
+            print(report, out)
         }?)
     };
     let result = show();

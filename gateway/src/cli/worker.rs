@@ -118,7 +118,8 @@ impl ConfigFile {
 impl WorkerLocator for ConfigFile {
     fn parking(&self) -> Result<(ParkingSettings, Option<Proxy>), CommandError> {
         let (loaded, mut fetched) = self.running()?;
-        let (settings, sections) = (&loaded.settings, &loaded.settings.worker.sections);
+        let settings = &loaded.settings;
+        let sections = &loaded.settings.worker.sections;
         let has_served = settings.backend.queue_directory().is_some_and(Path::exists);
         match sections.parking_directory() {
             // Before the first start, a missing store only means that nothing is parked.

@@ -56,7 +56,8 @@ fn an_accepted_delivery_stays_within_its_allocation_budget() {
     })
     .unwrap();
     let clock: SharedClock = Arc::new(SystemClock);
-    let (telemetry, timing) = (Arc::new(Telemetry::default()), Timing::default());
+    let telemetry = Arc::new(Telemetry::default());
+    let timing = Timing::default();
     let source = github(&sandbox, &telemetry);
     let backend = MemoryPair::new(&clock, timing.window);
     let gateway = Arc::new(Gateway::new(backend, clock, telemetry, timing));

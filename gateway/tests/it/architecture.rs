@@ -28,7 +28,8 @@ fn crates() -> BTreeMap<String, PathBuf> {
 
 fn modules(directory: &Path) -> Vec<Module> {
     let root = directory.join("src");
-    let (mut pending, mut modules) = (vec![root.clone()], Vec::new());
+    let mut pending = vec![root.clone()];
+    let mut modules = Vec::new();
     while let Some(path) = pending.pop() {
         if path
             .file_stem()
@@ -60,7 +61,8 @@ fn modules(directory: &Path) -> Vec<Module> {
 
 /// Returns the paths in a module that start with `crate::` or `super::`, relative to the crate root.
 fn paths(module: &Module) -> Vec<String> {
-    let (parent, code) = (module.path.trim_end_matches(|c| c != ':'), &module.code);
+    let parent = module.path.trim_end_matches(|c| c != ':');
+    let code = &module.code;
     // Within an inline module, `super` is the file's own module.
     let is_inline = |line: &&str| line.contains("mod ") && line.ends_with(" {");
     let inline = code
@@ -105,7 +107,8 @@ fn reexports(modules: &[Module]) -> BTreeMap<String, String> {
 
 /// Returns each pair of sibling modules in which the first, or one of its submodules, imports from the second.
 fn imports(modules: &[Module]) -> BTreeSet<(String, String)> {
-    let (reexports, mut imports) = (reexports(modules), BTreeSet::new());
+    let reexports = reexports(modules);
+    let mut imports = BTreeSet::new();
     for module in modules {
         for path in paths(module) {
             let path = reexports.get(&path).unwrap_or(&path).clone();

@@ -37,7 +37,8 @@ fn setting(name: &str, default: u64) -> u64 {
 
 #[test]
 fn whatever_fails_nothing_is_lost_or_doubled_and_the_order_holds() {
-    let (first, seeds) = (setting("CHAOS_FROM", 0), setting("CHAOS_SEEDS", SEEDS));
+    let first = setting("CHAOS_FROM", 0);
+    let seeds = setting("CHAOS_SEEDS", SEEDS);
     let mut all = Tally::default();
     for seed in first..first + seeds {
         all.add(&schedule(seed));
@@ -132,7 +133,8 @@ fn is_flagged(message: &Message) -> bool {
 fn in_order(copies: &HashMap<&str, Vec<&StoredMessage>>, stories: &[Story]) -> Result<(), String> {
     for earlier in stories {
         for later in stories {
-            let (one, two) = (copies[earlier.id.as_str()][0], copies[later.id.as_str()][0]);
+            let one = copies[earlier.id.as_str()][0];
+            let two = copies[later.id.as_str()][0];
             let promised =
                 earlier.acknowledged < later.began && one.message.group_id == two.message.group_id;
             if promised && one.sequence > two.sequence {
@@ -144,8 +146,9 @@ fn in_order(copies: &HashMap<&str, Vec<&StoredMessage>>, stories: &[Story]) -> R
 }
 
 fn policy(world: &World) -> InFlightPolicy {
-    match world.dice.one_in(2) {
-        true => InFlightPolicy::TakeOver,
-        false => InFlightPolicy::Wait,
+    if world.dice.one_in(2) {
+        InFlightPolicy::TakeOver
+    } else {
+        InFlightPolicy::Wait
     }
 }

@@ -87,7 +87,8 @@ pub trait StoreBench: Time {
     }
 
     async fn settle(&self, key: &str, claim: &Claim) {
-        let (key, claim) = (key.to_owned(), claim.clone());
+        let key = key.to_owned();
+        let claim = claim.clone();
         self.store()
             .settle(&Settlement { key, claim })
             .await

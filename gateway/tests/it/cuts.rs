@@ -167,7 +167,8 @@ fn rich(plugin: &'static WasmPlugin) -> Option<Signed> {
 
 #[test]
 fn no_signed_delivery_can_be_cut_into_another_event() {
-    let (mut tried, mut wrong) = (0, Vec::new());
+    let mut tried = 0;
+    let mut wrong = Vec::new();
     let mut published = of_vectors();
     for name in SHIPPED.names() {
         let signed = rich(shipped(name)).or_else(|| published.remove(name));

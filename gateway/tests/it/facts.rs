@@ -122,7 +122,8 @@ fn changed_leaves(json: &Value) -> Vec<Value> {
 /// changed body is accepted although the message would not declare the body as unsigned.
 fn forgeable(signed: &Signed) -> (BTreeSet<EventPart>, BTreeSet<EventPart>) {
     let manifest = signed.plugin.manifest();
-    let (name, delivery) = (&manifest.name, &signed.delivery);
+    let name = &manifest.name;
+    let delivery = &signed.delivery;
     let Verdict::Accept(event) = signed.handle(delivery.clone()).verdict else {
         panic!("{name}: its own delivery is no event")
     };

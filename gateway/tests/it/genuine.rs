@@ -129,10 +129,9 @@ fn times_are_read_in_the_units_that_providers_sign() {
     ];
     assert_eq!(event("front", &headers, body).signed_at, Some(NOW_MS));
 
-    let (date, body) = (
-        "Thu, 09 Oct 2025 08:53:20 GMT",
-        r#"{"data":[{"external_id":"e1","topic":"event:klaviyo.sent_sms"},{"external_id":"e2"}]}"#,
-    );
+    let date = "Thu, 09 Oct 2025 08:53:20 GMT";
+    let body =
+        r#"{"data":[{"external_id":"e1","topic":"event:klaviyo.sent_sms"},{"external_id":"e2"}]}"#;
     let signature = hex(&format!("{body}{date}"));
     let headers = [
         ("Klaviyo-Timestamp", date),
@@ -226,7 +225,8 @@ fn signatures_of_supabase_are_joined_by_comma_and_space() {
             BASE64.encode(&mac(hmac::HMAC_SHA256, key, &message))
         )
     };
-    let (good, other) = (sign(&key), sign(b"another"));
+    let good = sign(&key);
+    let other = sign(b"another");
     for list in [format!("{good}, {other}"), format!("{other}, {good}"), good] {
         let headers = [
             ("webhook-id", "msg_1"),
@@ -407,7 +407,8 @@ fn a_compressed_body_is_verified_as_it_is_signed_and_read_as_what_it_says() {
         let key = hmac::Key::new(hmac::HMAC_SHA256, SECRET.as_bytes());
         HEXLOWER.encode(hmac::sign(&key, bytes).as_ref())
     };
-    let (wire, decoded) = (sign(&coded), sign(json));
+    let wire = sign(&coded);
+    let decoded = sign(json);
     let with = |signature: &str, signed_body| {
         let mut source = Arc::into_inner(setup(shipped("nylas"))).unwrap();
         source.signed_body = signed_body;
@@ -467,9 +468,11 @@ fn a_body_of_contradictory_or_unknown_codings_is_refused_where_it_would_be_decod
 #[test]
 fn a_megabyte_of_empty_blocks_is_read_quickly_and_costs_fuel() {
     // Repeat four empty fixed-Huffman blocks (RFC 1951, 3.2.6) between the header and the end of an empty gzip member.
-    let (blocks, empty) = ([0x02, 0x08, 0x20, 0x80, 0x00].repeat(200_000), gzip(b""));
+    let blocks = [0x02, 0x08, 0x20, 0x80, 0x00].repeat(200_000);
+    let empty = gzip(b"");
     let body = [&empty[..10], &blocks, &empty[10..]].concat();
-    let (plugin, signature) = (shipped("scrapfly"), hex(""));
+    let plugin = shipped("scrapfly");
+    let signature = hex("");
     let headers = [
         ("Content-Encoding", "gzip"),
         ("X-Scrapfly-Webhook-Signature", &signature),

@@ -202,7 +202,8 @@ impl<B: StoreBench + QueueBench> Run<B> {
         };
         let key = KEYS.iter().position(|known| *known == request.key).unwrap();
         request.take_over = self.seen[key].filter(|_| forced);
-        let (span, now) = (Deadline::start(&self.clock(place), LEASE), self.bench.now());
+        let span = Deadline::start(&self.clock(place), LEASE);
+        let now = self.bench.now();
         let claimed = self.bench.claim(&request).await;
         let definite = self.owners[place].take().is_none_or(|owner| owner.definite);
         let content = &request.content.digest;
@@ -259,7 +260,8 @@ impl<B: StoreBench + QueueBench> Run<B> {
                         generation,
                     },
                 );
-                let (claimed_at, confirmed) = (now, false);
+                let claimed_at = now;
+                let confirmed = false;
                 let owner = Owner {
                     request,
                     grant,
@@ -360,9 +362,10 @@ impl<B: StoreBench + QueueBench> Run<B> {
         let Some(owner) = self.owners[place].take_if(|owner| !owner.confirmed) else {
             return;
         };
-        let how = match owner.definite && !owner.grant.taken_over {
-            true => Release::Delete,
-            false => Release::EndLease,
+        let how = if owner.definite && !owner.grant.taken_over {
+            Release::Delete
+        } else {
+            Release::EndLease
         };
         let token = owner.request.token;
         self.bench
@@ -412,7 +415,8 @@ impl<B: StoreBench + QueueBench> Run<B> {
         }
         for (id, copies) in &self.copies {
             for pair in copies.windows(2) {
-                let ((first, _), (second, is_flagged)) = (pair[0], pair[1]);
+                let (first, _) = pair[0];
+                let (second, is_flagged) = pair[1];
                 assert!(second - first >= 3000, "{id} is doubled inside the window");
                 assert!(is_flagged, "{id} is doubled without a flag");
             }

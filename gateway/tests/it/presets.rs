@@ -148,7 +148,8 @@ fn covers_body(of: &str, setup: &SourceSetup) -> bool {
 
 #[test]
 fn every_presets_sample_is_accepted_with_its_id_and_a_changed_one_refused() {
-    let (mut accepted, mut unsigned) = (0, BTreeSet::new());
+    let mut accepted = 0;
+    let mut unsigned = BTreeSet::new();
     for (name, of) in presets() {
         let plugin = shipped(&name);
         let setup = setup(plugin);
@@ -367,9 +368,12 @@ fn the_list_of_providers_is_made_of_the_manifests() {
         let manifest = shipped(name).manifest();
         let known = manifest.evidence.map_or("set by options", Evidence::name);
         let checked = manifest.checked.as_deref().unwrap_or_default();
-        let secrets = manifest.secrets.iter().map(|spec| match spec.required {
-            true => format!("`{}`", spec.name),
-            false => format!("(`{}`)", spec.name),
+        let secrets = manifest.secrets.iter().map(|spec| {
+            if spec.required {
+                format!("`{}`", spec.name)
+            } else {
+                format!("(`{}`)", spec.name)
+            }
         });
         let settings = [
             (manifest.needs_public_url, "`public_url`"),
@@ -439,7 +443,8 @@ fn every_shipped_option_has_a_grammar_and_every_default_fits_it() {
         let plugin = SHIPPED.get(name).unwrap();
         let json = &plugin.manifest().options;
         for option in json {
-            let (grammar, at) = (&option.grammar, format!("{name}: {}", option.name));
+            let grammar = &option.grammar;
+            let at = format!("{name}: {}", option.name);
             assert!(!matches!(grammar, Grammar::Unknown(_)), "{at}: {grammar:?}");
             let default = option.default.as_deref().unwrap_or_default();
             assert_eq!(grammar.check(default), Ok(()), "{at}: {default:?}");
@@ -543,7 +548,8 @@ fn public_keys() -> Vec<PublicKey> {
 /// A source that configures only its secrets must never be reported as misconfigured.
 #[test]
 fn every_shipped_plugin_that_is_tried_out_fits_or_says_nothing() {
-    let (mut fits, mut unknown) = (0, Vec::new());
+    let mut fits = 0;
+    let mut unknown = Vec::new();
     for name in SHIPPED.names() {
         let plugin = shipped(name);
         let mut setup = Arc::into_inner(setup(plugin)).unwrap();

@@ -178,7 +178,8 @@ fn twilios_url_may_be_signed_with_or_without_its_port() {
             body: request.body,
         }
     };
-    let (with, without) = ("https://h.example:443/a", "https://h.example/a");
+    let with = "https://h.example:443/a";
+    let without = "https://h.example/a";
     for (signed, configured) in [(with, without), (without, with)] {
         accepted(verdict(&plugin, delivery(signed), &signed_for(configured)));
     }

@@ -119,7 +119,8 @@ fn every_plugins_sample_can_be_signed_and_is_accepted() {
 
 #[test]
 fn every_signature_in_a_header_is_made_anew_a_day_later_for_the_same_event() {
-    let (later, mut signed) = (NOW_MS + 86_400_000, 0);
+    let later = NOW_MS + 86_400_000;
+    let mut signed = 0;
     for name in SHIPPED.names() {
         let plugin = presets::shipped(name);
         let setup = presets::setup(plugin);
@@ -177,7 +178,8 @@ fn the_first_active_value_signs() {
         let request = sample::sign(&plugin, &Arc::new(setup), &draft()).unwrap();
         request.headers["x-hub-signature-256"].clone()
     };
-    let (old, new): (&[u8], &[u8]) = (b"the old secret of 25 byte", b"the new secret of 25 byte");
+    let old: &[u8] = b"the old secret of 25 byte";
+    let new: &[u8] = b"the new secret of 25 byte";
     assert_eq!(signed_with(&[old, new]), signed_with(&[old]));
     assert_ne!(signed_with(&[old, new]), signed_with(&[new, old]));
 }

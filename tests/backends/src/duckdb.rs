@@ -14,8 +14,9 @@ pub fn ask(file: &Path, statements: &str) -> io::Result<String> {
     let mut command = Command::new(program()?);
     command.args(["-init", "/dev/null", "-bail", "-list", "-noheader"]);
     let ran = command.arg(file).args(["-c", statements]).output()?;
-    match ran.status.success() {
-        true => Ok(String::from_utf8_lossy(&ran.stdout).trim_end().to_owned()),
-        false => Err(io::Error::other(String::from_utf8_lossy(&ran.stderr))),
+    if ran.status.success() {
+        Ok(String::from_utf8_lossy(&ran.stdout).trim_end().to_owned())
+    } else {
+        Err(io::Error::other(String::from_utf8_lossy(&ran.stderr)))
     }
 }

@@ -39,14 +39,16 @@ impl Kafka {
                 by_hand: BY_HAND,
             });
         }
-        let (mut port, mut control_port) = (0, 0);
+        let mut port = 0;
+        let mut control_port = 0;
         let process = Process::start_with("python3", BY_HAND, |directory| {
             (port, control_port) = (free_port()?, free_port()?);
             std::fs::write(
                 directory.join("cluster.py"),
                 include_str!("kafka/cluster.py"),
             )?;
-            let (port, control_port) = (port.to_string(), control_port.to_string());
+            let port = port.to_string();
+            let control_port = control_port.to_string();
             Ok([
                 "cluster.py",
                 &port,
@@ -143,9 +145,10 @@ impl Kafka {
             stdin.write_all(input.as_bytes())?;
         }
         let output = child.wait_with_output()?;
-        match output.status.success() {
-            true => Ok(String::from_utf8_lossy(&output.stdout).into()),
-            false => Err(io::Error::other(String::from_utf8_lossy(&output.stderr))),
+        if output.status.success() {
+            Ok(String::from_utf8_lossy(&output.stdout).into())
+        } else {
+            Err(io::Error::other(String::from_utf8_lossy(&output.stderr)))
         }
     }
 }

@@ -63,11 +63,13 @@ fn serve(script: &str, files: &[(&str, &str)], ready: &str) -> Result<Postgres, 
                     text.replace("$PORT", &port.to_string()),
                 )?;
             }
-            let user = match geteuid().is_root() {
-                true => "setpriv --reuid=65534 --regid=65534 --clear-groups sh -ec",
-                false => "sh -ec",
+            let user = if geteuid().is_root() {
+                "setpriv --reuid=65534 --regid=65534 --clear-groups sh -ec"
+            } else {
+                "sh -ec"
             };
-            let (port, words) = (format!("PORT={port}"), user.split(' '));
+            let port = format!("PORT={port}");
+            let words = user.split(' ');
             let all = ["LC_ALL=C", &port].into_iter().chain(words).chain([script]);
             Ok(all.map(str::to_owned).collect())
         })?;
@@ -107,7 +109,8 @@ impl Postgres {
 
     /// Starts a standby that streams from this server.
     pub fn standby(&self) -> Result<Self, StartError> {
-        let (backup, port) = (program("pg_basebackup")?, self.port);
+        let backup = program("pg_basebackup")?;
+        let port = self.port;
         let copy = format!(
             "'{}' -N -R -c fast -h 127.0.0.1 -p {port} -U postgres -D data",
             backup.display()

@@ -126,7 +126,8 @@ impl Process {
 
     /// Waits until the server's output contains `awaited`.
     pub fn says(&self, awaited: &str) -> Result<(), StartError> {
-        let (until, mut said) = (Instant::now() + START, String::new());
+        let until = Instant::now() + START;
+        let mut said = String::new();
         let lines = self.lines.lock().unwrap_or_else(PoisonError::into_inner);
         loop {
             let left = until.saturating_duration_since(Instant::now());

@@ -35,7 +35,8 @@ impl Moment {
     pub fn now() -> Self {
         let read = |clock| {
             let now = rustix::time::clock_gettime(clock);
-            let (seconds, nanos) = (now.tv_sec.unsigned_abs(), now.tv_nsec.unsigned_abs());
+            let seconds = now.tv_sec.unsigned_abs();
+            let nanos = now.tv_nsec.unsigned_abs();
             u128::from(seconds) * 1000 + u128::from(nanos) / 1_000_000
         };
         Self {

@@ -47,7 +47,8 @@ impl Redis {
             program: "redis-server".into(),
             reason,
         };
-        let (port, mut others) = (free_port().map_err(system)?, Vec::new());
+        let port = free_port().map_err(system)?;
+        let mut others = Vec::new();
         let mut arguments = defaults(port);
         for option in options {
             if *option == FREE {

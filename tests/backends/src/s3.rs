@@ -36,7 +36,8 @@ impl S3Server {
 
     /// Starts a server, and waits until [`Self::BUCKET`] is writable. The bucket is empty.
     pub fn start() -> Result<Self, StartError> {
-        let (mut port, mut sockets) = (0, Vec::new());
+        let mut port = 0;
+        let mut sockets = Vec::new();
         let process = Process::start_with(&program(), BY_HAND, |directory| {
             write_identity(directory)?;
             let mut arguments: Vec<_> = ARGUMENTS.split(' ').map(str::to_owned).collect();
@@ -82,12 +83,13 @@ impl S3Server {
                 program: "curl".into(),
                 reason,
             })?;
-        match output.status.success() {
-            true => Ok(()),
-            false => Err(StartError::Refused {
+        if output.status.success() {
+            Ok(())
+        } else {
+            Err(StartError::Refused {
                 program: "weed".into(),
                 answer: String::from_utf8_lossy(&output.stderr).into_owned(),
-            }),
+            })
         }
     }
 }
@@ -112,7 +114,8 @@ fn program() -> String {
 
 /// Configures the access key. Without one, SeaweedFS accepts every request.
 fn write_identity(directory: &Path) -> io::Result<()> {
-    let (id, secret) = (S3Server::ACCESS_KEY, S3Server::SECRET_KEY);
+    let id = S3Server::ACCESS_KEY;
+    let secret = S3Server::SECRET_KEY;
     let identities = format!(
         r#"{{"identities": [{{"name": "tests", "actions": ["Admin", "Read", "Write", "List"],
             "credentials": [{{"accessKey": "{id}", "secretKey": "{secret}"}}]}}]}}"#

@@ -220,7 +220,8 @@ async fn a_plan_is_changed_while_it_runs_and_is_about_some_operations_only() {
 #[tokio::test]
 async fn everything_ends_when_the_proxy_is_dropped() {
     let bench = Bench::new(&SPEECHES[0], Plan::healthy()).await;
-    let (address, mut client) = (bench.proxy.address(), bench.client);
+    let address = bench.proxy.address();
+    let mut client = bench.client;
     drop(bench.proxy);
     assert_eq!(client.read(&mut [0; 1]).await.unwrap_or(0), 0);
     assert!(TcpStream::connect(address).await.is_err());

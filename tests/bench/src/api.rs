@@ -46,9 +46,10 @@ pub async fn call(
         .header("host", "ladder")
         .header("authorization", format!("Bearer {KEY}"));
     let response = send(connection, request.body(body.to_string().into())?).await?;
-    match response.status().is_success() {
-        true => Ok(response.into_body()),
-        false => Err(String::from_utf8_lossy(response.body()).into()),
+    if response.status().is_success() {
+        Ok(response.into_body())
+    } else {
+        Err(String::from_utf8_lossy(response.body()).into())
     }
 }
 

@@ -209,14 +209,10 @@ async fn column(
     events: u32,
     tenants: u32,
 ) -> Result<Vec<(Duration, Duration)>> {
-    let (directory, listener) = (
-        tempfile::tempdir()?,
-        TcpListener::bind("127.0.0.1:0").await?,
-    );
-    let (config, address) = (
-        directory.path().join("hookgate.toml"),
-        listener.local_addr()?,
-    );
+    let directory = tempfile::tempdir()?;
+    let listener = TcpListener::bind("127.0.0.1:0").await?;
+    let config = directory.path().join("hookgate.toml");
+    let address = listener.local_addr()?;
     let _application = AbortOnDropHandle::new(tokio::spawn(application(listener)));
     let text = format!("{HEAD}{API}{sections}");
     std::fs::write(directory.path().join("key"), KEY)?;

@@ -58,7 +58,8 @@ async fn row([first, second]: &[Program; 2], tenants: u32) -> Result<String> {
         )
     };
     let cpu = || Result::Ok(first.cpu_time()? + second.cpu_time()?);
-    let (before, mut puts) = (cpu()?, Vec::new());
+    let before = cpu()?;
+    let mut puts = Vec::new();
     for n in 0..CHANGES {
         let began = Instant::now();
         put(
@@ -69,7 +70,8 @@ async fn row([first, second]: &[Program; 2], tenants: u32) -> Result<String> {
         .await?;
         puts.push(began.elapsed());
     }
-    let (cost, mut live) = (cpu()?.saturating_sub(before) / CHANGES, Vec::new());
+    let cost = cpu()?.saturating_sub(before) / CHANGES;
+    let mut live = Vec::new();
     for n in 0..ROUNDS {
         put(
             &mut api,
@@ -108,10 +110,8 @@ fn start(gateway: &str, directory: &Path, url: &str) -> Result<Program> {
 /// Prints the table for 100 tenants and for `many`.
 #[tokio::main]
 pub async fn measure(gateway: &str, many: u32) -> Result<()> {
-    let (server, directories) = (
-        Postgres::start("", &[])?,
-        [tempfile::tempdir()?, tempfile::tempdir()?],
-    );
+    let server = Postgres::start("", &[])?;
+    let directories = [tempfile::tempdir()?, tempfile::tempdir()?];
     let start = |n: usize| start(gateway, directories[n].path(), &server.url("postgres"));
     let mut table = "| tenants | PUT ms | CPU per change ms | live after ms | slowest ms | start ms |\n|---|---|---|---|---|---|".to_owned();
     for tenants in [0..FEW, FEW..many] {

@@ -74,7 +74,8 @@ async fn delay_proxy(upstream: SocketAddr, delay: Duration) -> io::Result<Socket
                     return;
                 };
                 let _ = (from.set_nodelay(true), to.set_nodelay(true));
-                let ((from, back), (mut responses, to)) = (from.into_split(), to.into_split());
+                let (from, back) = from.into_split();
+                let (mut responses, to) = to.into_split();
                 let mut back = back;
                 tokio::spawn(async move { tokio::io::copy(&mut responses, &mut back).await });
                 copy_delayed(from, to, delay).await;

@@ -113,7 +113,8 @@ impl Server<'_> {
             application,
             ..
         } = &mut deployment;
-        let (cpu_before, began) = (program.cpu_time()?, Instant::now());
+        let cpu_before = program.cpu_time()?;
+        let began = Instant::now();
         let accepts = provider
             .closed_loop(CONNECTIONS, duration, events.count() / 3)
             .await?;
@@ -224,7 +225,8 @@ pub async fn measure(program: &str, peer: &str, rounds: u32, output: &Path) -> R
         table.push(setup.0, figures);
     }
     let ratios = ratios(&results);
-    let (machine, commit) = (report::machine(), report::commit());
+    let machine = report::machine();
+    let commit = report::commit();
     println!(
         "{machine}, commit {commit}, {BODY_LENGTH} bytes, {CONNECTIONS} connections, medians of {rounds} rounds. \
          Latencies are at half of each row's events/s, with {OPEN_CONNECTIONS} connections.\n\n{table}\n{ratios}"

@@ -103,7 +103,8 @@ pub async fn ingest(gateway: &str) -> Result<()> {
     let mut rounds = names.map(|_| Vec::new());
     for turn in 1..=ROUNDS {
         eprintln!("round {turn} of {ROUNDS}");
-        let (whole, small) = (server.database().await?, server.database().await?);
+        let whole = server.database().await?;
+        let small = server.database().await?;
         let setups = [
             String::new(),
             "history = {}\n".into(),
@@ -129,7 +130,8 @@ pub async fn ingest(gateway: &str) -> Result<()> {
     for (name, own) in names.iter().zip(&rounds) {
         let total = |part: fn(&Round) -> u64| own.iter().map(part).sum::<u64>();
         let slowest = median(own.iter().map(|round| round.slowest).collect()).as_millis();
-        let (lost, removed) = (total(|round| round.lost), total(|round| round.removed));
+        let lost = total(|round| round.lost);
+        let removed = total(|round| round.removed);
         println!(
             "| {name} | {:.0} | {:.2} | {slowest} | {lost} | {removed} |",
             rate(own),

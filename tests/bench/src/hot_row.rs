@@ -53,7 +53,8 @@ async fn turn(sql: &Sql, [gateway, program]: [&str; 2], totals: &mut Totals) -> 
         "databases.a.url = '{}'\ndestinations.a = {{ database = 'a', function = 'sell' }}",
         sql.url
     );
-    let (worker, began) = (Worker::with(program, &queue, &to)?, Instant::now());
+    let worker = Worker::with(program, &queue, &to)?;
+    let began = Instant::now();
     let count = async |name: &str| worker.metric(name).await.unwrap_or(0);
     let exit = async {
         loop {

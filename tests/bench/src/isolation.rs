@@ -85,10 +85,8 @@ impl Application {
         request: http::Request<hyper::body::Incoming>,
         behavior: Behavior,
     ) -> std::result::Result<http::Response<String>, Infallible> {
-        let (key, mut response) = (
-            event_id(request.headers()).unwrap_or_default().0,
-            http::Response::default(),
-        );
+        let key = event_id(request.headers()).unwrap_or_default().0;
+        let mut response = http::Response::default();
         let _ = request.collect().await;
         match Some(behavior).filter(|_| !self.has_recovered.load(Relaxed)) {
             Some(Behavior::Slow) => sleep(Duration::from_secs(10)).await,
@@ -107,7 +105,8 @@ impl Application {
 
     /// Waits until the events of `count` distinct keys have arrived.
     async fn receives(&self, count: u32, within: Duration) -> Result<()> {
-        let (mut keys, count) = (HashSet::new(), count as usize);
+        let mut keys = HashSet::new();
+        let count = count as usize;
         let all = async {
             let mut seen = 0;
             while keys.len() < count {
@@ -138,7 +137,8 @@ impl<'a> Instance<'a> {
         (failing, a): (u32, SocketAddr),
         b: SocketAddr,
     ) -> Result<Self> {
-        let (mut text, directory) = (format!("{HEAD}{more}"), tempfile::tempdir()?);
+        let mut text = format!("{HEAD}{more}");
+        let directory = tempfile::tempdir()?;
         let idle = if failing == 1 { 0 } else { failing * 9 - 1 };
         let tenants = (0..failing)
             .map(|n| (format!("a{n}"), a))
@@ -163,9 +163,10 @@ impl<'a> Instance<'a> {
         let mut run = Command::new(self.gateway);
         run.args(["destinations", command, "a0/app"])
             .current_dir(self.directory.path());
-        match run.stdout(Stdio::null()).status()?.success() {
-            true => Ok(()),
-            false => Err(format!("`destinations {command}` failed").into()),
+        if run.stdout(Stdio::null()).status()?.success() {
+            Ok(())
+        } else {
+            Err(format!("`destinations {command}` failed").into())
         }
     }
 
@@ -173,7 +174,8 @@ impl<'a> Instance<'a> {
     async fn burst(&self, keys: Range<u32>, each: u32) -> Result<()> {
         let mut senders = JoinSet::new();
         for offset in 0..CONNECTIONS {
-            let (mut connection, keys) = (connect(self.program.addresses[0]).await?, keys.clone());
+            let mut connection = connect(self.program.addresses[0]).await?;
+            let keys = keys.clone();
             senders.spawn(async move {
                 for key in keys.skip(offset as usize).step_by(CONNECTIONS as usize) {
                     while !attempt(
@@ -194,7 +196,9 @@ impl<'a> Instance<'a> {
 
 /// Sends the healthy tenant's events on a fixed schedule until `is_over`. Returns the time at which each was due.
 async fn trickle(address: SocketAddr, is_over: &AtomicBool) -> Result<Vec<Instant>> {
-    let (mut due, mut senders, began) = (Vec::new(), JoinSet::new(), Instant::now());
+    let mut due = Vec::new();
+    let mut senders = JoinSet::new();
+    let began = Instant::now();
     for key in (0..).take_while(|_| !is_over.load(Relaxed)) {
         due.push(began + INTERVAL * key);
         sleep_until(began + INTERVAL * key).await;
@@ -205,9 +209,10 @@ async fn trickle(address: SocketAddr, is_over: &AtomicBool) -> Result<Vec<Instan
                 .then_some(())
         });
     }
-    match senders.join_all().await.contains(&None) {
-        true => Err("an event of the healthy tenant was not accepted".into()),
-        false => Ok(due),
+    if senders.join_all().await.contains(&None) {
+        Err("an event of the healthy tenant was not accepted".into())
+    } else {
+        Ok(due)
     }
 }
 
@@ -217,10 +222,8 @@ async fn round(
     behavior: Behavior,
     failing: u32,
 ) -> Result<(Vec<Duration>, Duration)> {
-    let (socket, listener) = (
-        TcpSocket::new_v4()?,
-        TcpListener::bind("127.0.0.1:0").await?,
-    );
+    let socket = TcpSocket::new_v4()?;
+    let listener = TcpListener::bind("127.0.0.1:0").await?;
     socket.bind(([127, 0, 0, 1], 0).into())?;
     let site = Instance::start(
         gateway,
@@ -228,11 +231,9 @@ async fn round(
         (failing, socket.local_addr()?),
         listener.local_addr()?,
     )?;
-    let (a, b, mut socket) = (
-        Arc::<Application>::default(),
-        Arc::<Application>::default(),
-        Some(socket),
-    );
+    let a = Arc::<Application>::default();
+    let b = Arc::<Application>::default();
+    let mut socket = Some(socket);
     let mut servers = vec![b.serve(listener, Behavior::Healthy)];
     if let Some(socket) = socket.take_if(|_| behavior != Behavior::Down) {
         servers.push(a.serve(socket.listen(4096)?, behavior));
@@ -271,7 +272,8 @@ pub async fn outages(gateway: &str) -> Result<()> {
         "| the other destination | events of B | p50 ms | p99 ms | maximum ms | recovery s |\n|---|---|---|---|---|---|"
     );
     for (name, behavior, failing) in CASES {
-        let (mut delays, mut recovery) = (Vec::new(), Duration::ZERO);
+        let mut delays = Vec::new();
+        let mut recovery = Duration::ZERO;
         for _ in 0..ROUNDS {
             let (more, recovered) = round(gateway, behavior, failing).await?;
             delays.extend(more);
@@ -292,11 +294,9 @@ pub async fn outages(gateway: &str) -> Result<()> {
 /// Measures the live rate, and then the memory and the rates of a backlog of `events` events.
 #[tokio::main]
 pub async fn large_backlog(gateway: &str, events: u32) -> Result<()> {
-    let (listener, application, live) = (
-        TcpListener::bind("127.0.0.1:0").await?,
-        Arc::<Application>::default(),
-        events / 5,
-    );
+    let listener = TcpListener::bind("127.0.0.1:0").await?;
+    let application = Arc::<Application>::default();
+    let live = events / 5;
     let address = listener.local_addr()?;
     let site = Instance::start(gateway, "limits.max_backlog = 0\n", (1, address), address)?;
     let _server = application.serve(listener, Behavior::Healthy);
@@ -305,7 +305,8 @@ pub async fn large_backlog(gateway: &str, events: u32) -> Result<()> {
     );
     let phase =
         async |name: &str, count: u32, work: &mut (dyn Future<Output = Result<()>> + Unpin)| {
-            let (began, mut highest) = (Instant::now(), 0);
+            let began = Instant::now();
+            let mut highest = 0;
             eprintln!("{name}");
             while timeout(Duration::from_secs(1), &mut *work)
                 .await

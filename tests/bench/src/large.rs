@@ -39,7 +39,8 @@ fn latency(gateway: &Program) -> Result<()> {
     let bursts = burst::prepare();
     let load = small_events(gateway, SMALL_LENGTH, SECONDS);
     let before = gateway.mebibytes("VmRSS:")?;
-    let (address, end) = (load.address, Instant::now() + load.duration);
+    let address = load.address;
+    let end = Instant::now() + load.duration;
     let sender = std::thread::spawn(move || burst::send_all(address, bursts, end));
     let latencies = open_loop::run(load)?;
     let outcome = sender.join().map_err(|_| "the sender panicked")?;

@@ -226,10 +226,8 @@ fn deliveries(
 ) -> open_loop::Load {
     let signed = std::fs::read_to_string(file).expect("a file of `ladder sign`");
     let mut lines = signed.lines().map(str::to_owned);
-    let (head, tail) = (
-        lines.next().unwrap_or_default(),
-        lines.next().unwrap_or_default(),
-    );
+    let head = lines.next().unwrap_or_default();
+    let tail = lines.next().unwrap_or_default();
     open_loop::Load {
         address: address.parse().expect("an address"),
         source: source.to_owned(),
@@ -246,7 +244,8 @@ fn deliveries(
 fn load(load: open_loop::Load) {
     let latencies = open_loop::run(load).expect("connections");
     let [p50, p99, p999] = [500, 990, 999].map(|of_1000| ms(latencies.permille(of_1000)));
-    let (count, failed) = (latencies.count(), latencies.failed);
+    let count = latencies.count();
+    let failed = latencies.failed;
     println!("RESULT {count} {p50:.3} {p99:.3} {p999:.3} {failed}");
 }
 
@@ -321,20 +320,25 @@ async fn respond(
 
 /// Alternates native and sandboxed verification on one thread and prints the results.
 fn compare() {
-    let (key, plugin, setup) = (native_key(), github(), setup());
+    let key = native_key();
+    let plugin = github();
+    let setup = setup();
     println!("| body | native us | sandbox us | added us | ratio |\n|---|---|---|---|---|");
     for length in [256, 2 << 10, 20 << 10, 1 << 20] {
         let delivery = signed(length);
         let rounds = if length > 100_000 { 20 } else { 2000 };
-        let (mut native, mut sandboxed) = (Vec::new(), Vec::new());
+        let mut native = Vec::new();
+        let mut sandboxed = Vec::new();
         for _ in 0..15 {
             native.push(time(rounds, || {
                 verify(&key, &delivery.headers, &delivery.body)
             }));
             sandboxed.push(time(rounds, || accepts(&plugin, &delivery, &setup)));
         }
-        let (native, sandboxed) = (median(native), median(sandboxed));
-        let (n, s) = (native.as_secs_f64() * 1e6, sandboxed.as_secs_f64() * 1e6);
+        let native = median(native);
+        let sandboxed = median(sandboxed);
+        let n = native.as_secs_f64() * 1e6;
+        let s = sandboxed.as_secs_f64() * 1e6;
         println!(
             "| {length} | {n:.2} | {s:.2} | {:.2} | {:.3} |",
             s - n,

@@ -37,14 +37,16 @@ fn due(start: Instant, number: u32) -> Instant {
 
 /// Runs a `hookgate-worker` command and returns how long it took.
 fn command(program: &str, queue: &Queue, arguments: &str) -> Result<Duration> {
-    let (mut command, began) = (Command::new(program), Instant::now());
+    let mut command = Command::new(program);
+    let began = Instant::now();
     command
         .args(arguments.split(' '))
         .arg("--config")
         .arg(queue.directory.path().join("worker.toml"));
-    match block_in_place(|| command.stdout(Stdio::null()).status())?.success() {
-        true => Ok(began.elapsed()),
-        false => Err(format!("`{arguments}` failed").into()),
+    if block_in_place(|| command.stdout(Stdio::null()).status())?.success() {
+        Ok(began.elapsed())
+    } else {
+        Err(format!("`{arguments}` failed").into())
     }
 }
 
@@ -83,11 +85,10 @@ async fn run(gateway: &str, program: &str, has_poison: bool) -> Result<Vec<(u32,
     let directory = tempfile::tempdir()?;
     std::fs::write(directory.path().join("hmac.wasm"), plugin("hmac"))?;
     let queue = Queue::serve(gateway, directory, SOURCE)?;
-    let (start, effects) = (
-        Instant::now() + Duration::from_secs(1),
-        Arc::new(Mutex::new(Vec::new())),
-    );
-    let (noted, repaired) = (Arc::clone(&effects), due(start, REPAIRED * RATE));
+    let start = Instant::now() + Duration::from_secs(1);
+    let effects = Arc::new(Mutex::new(Vec::new()));
+    let noted = Arc::clone(&effects);
+    let repaired = due(start, REPAIRED * RATE);
     let accepts = move |headers: &http::HeaderMap| {
         let number = String::from_utf8_lossy(headers["ce-id"].as_bytes())
             .parse()
@@ -127,10 +128,8 @@ async fn run(gateway: &str, program: &str, has_poison: bool) -> Result<Vec<(u32,
 /// Runs the load with and without an event that always fails. Prints the lags and writes a plot of them.
 #[tokio::main]
 pub async fn poison(gateway: &str, program: &str, plot: &str) -> Result<()> {
-    let (without, with) = (
-        run(gateway, program, false).await?,
-        run(gateway, program, true).await?,
-    );
+    let without = run(gateway, program, false).await?;
+    let with = run(gateway, program, true).await?;
     let mut lines = Vec::new();
     println!("| lag, p50 and p99 | before | parked | after |\n|---|---|---|---|");
     for (name, colour, effects, is_key) in [
@@ -184,7 +183,8 @@ pub async fn large(gateway: &str, programs: &[&str]) -> Result<()> {
         for program in programs {
             let list = || command(program, &queue, "parked list");
             let worker = Worker::start(program, &queue, Duration::ZERO, "", |_| true).await?;
-            let (running, memory) = (list()?, worker.program.memory()?);
+            let running = list()?;
+            let memory = worker.program.memory()?;
             drop(worker);
             println!(
                 "| {program} | {running:.0?} | {:.1?} | {:.0?} | {memory} |",

@@ -63,7 +63,8 @@ async fn worker(
         "databases.a.url = '{}'\ndestinations.a.database = 'a'\n{more}",
         sql.url
     );
-    let (worker, began) = (Worker::with(program, &queue, &to)?, Instant::now());
+    let worker = Worker::with(program, &queue, &to)?;
+    let began = Instant::now();
     let done = async {
         while worker.metric("events_total{outcome=\"done\"}").await.ok() != Some(ROUND_EVENTS) {
             sleep(Duration::from_millis(50)).await;

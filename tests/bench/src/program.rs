@@ -92,9 +92,10 @@ impl Program {
             .split([' ', '/'])
             .filter_map(|word| word.parse().ok())
             .collect();
-        match addresses.is_empty() {
-            true => Err(format!("{} did not start", command.get_program().display()).into()),
-            false => Ok(Self { process, addresses }),
+        if addresses.is_empty() {
+            Err(format!("{} did not start", command.get_program().display()).into())
+        } else {
+            Ok(Self { process, addresses })
         }
     }
 

@@ -126,11 +126,14 @@ impl Provider {
         duration: Duration,
         limit: u32,
     ) -> Result<f64> {
-        let (first, end) = (self.sent, (self.sent + limit).min(self.events.count));
-        let (next, began) = (Arc::new(AtomicU32::new(first)), Instant::now());
+        let first = self.sent;
+        let end = (self.sent + limit).min(self.events.count);
+        let next = Arc::new(AtomicU32::new(first));
+        let began = Instant::now();
         let mut senders = JoinSet::<Result<()>>::new();
         for _ in 0..connections {
-            let (provider, next) = (self.clone(), Arc::clone(&next));
+            let provider = self.clone();
+            let next = Arc::clone(&next);
             senders.spawn(async move {
                 let mut connection = connect(provider.address).await?;
                 while began.elapsed() < duration {

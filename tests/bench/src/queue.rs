@@ -61,7 +61,8 @@ pub fn message(number: u32, keys: u32) -> Message {
 }
 
 pub async fn filled(depth: u32, keys: u32) -> Result<TempDir> {
-    let (directory, clock): (_, SharedClock) = (tempfile::tempdir()?, Arc::new(SystemClock));
+    let directory = tempfile::tempdir()?;
+    let clock: SharedClock = Arc::new(SystemClock);
     let lease = Deadline::start(&clock, Duration::from_hours(1));
     let queue = Arc::new(Embedded::open(
         &directory.path().join("data"),
@@ -70,7 +71,8 @@ pub async fn filled(depth: u32, keys: u32) -> Result<TempDir> {
     )?);
     let mut senders = JoinSet::new();
     for first in 0..SENDERS {
-        let (queue, lease) = (Arc::clone(&queue), lease.clone());
+        let queue = Arc::clone(&queue);
+        let lease = lease.clone();
         senders.spawn(async move {
             for number in (first..depth).step_by(SENDERS as usize) {
                 queue.send(&message(number, keys), &lease).await?;
@@ -117,7 +119,8 @@ impl Queue {
 
     /// Receives and deletes `messages` messages with `clients` concurrent clients, and returns the elapsed time.
     pub async fn consume(&self, messages: u32, clients: u32) -> Result<Duration> {
-        let (mut all, began) = (JoinSet::new(), Instant::now());
+        let mut all = JoinSet::new();
+        let began = Instant::now();
         for first in 0..clients {
             let sqs = self.sqs.clone();
             all.spawn(async move {
@@ -188,7 +191,8 @@ pub async fn measure(program: &str, depth: u32) -> Result<()> {
         "| clients | messages/s from {ROUND_EVENTS} | from {depth} | ratio |\n|---|---|---|---|"
     );
     for clients in [1, 8] {
-        let (mut of_shallow, mut of_deep) = (Vec::new(), Vec::new());
+        let mut of_shallow = Vec::new();
+        let mut of_deep = Vec::new();
         for _ in 0..ROUNDS {
             of_shallow.push(
                 Queue::start(program, ROUND_EVENTS, ROUND_EVENTS)

@@ -55,10 +55,8 @@ impl Setup<'_> {
         directory: &Path,
         application: SocketAddr,
     ) -> Result<Vec<Program>> {
-        let (config, own) = (
-            directory.join("hookgate.toml"),
-            destination(&format!("http://{application}")),
-        );
+        let config = directory.join("hookgate.toml");
+        let own = destination(&format!("http://{application}"));
         match self {
             Self::OneProcess(tenants) => {
                 let mut text = format!("{HEAD}[tenants.t]\n{SOURCE}{own}");
@@ -143,18 +141,16 @@ struct Round {
 }
 
 async fn round(setup: Setup<'_>, gateway: &str, events: u32) -> Result<Round> {
-    let (listener, directory) = (
-        TcpListener::bind("127.0.0.1:0").await?,
-        tempfile::tempdir()?,
-    );
-    let (application, began) = (listener.local_addr()?, Instant::now());
+    let listener = TcpListener::bind("127.0.0.1:0").await?;
+    let directory = tempfile::tempdir()?;
+    let application = listener.local_addr()?;
+    let began = Instant::now();
     let programs = setup.start(gateway, directory.path(), application).await?;
-    let (start_time, idle_mebibytes) = (
-        began.elapsed(),
-        programs.iter().map(Program::memory).sum::<Result<_>>()?,
-    );
+    let start_time = began.elapsed();
+    let idle_mebibytes = programs.iter().map(Program::memory).sum::<Result<_>>()?;
     let next: Arc<[AtomicU32]> = (0..KEYS).map(|_| AtomicU32::new(0)).collect();
-    let (expected, calls) = (Arc::clone(&next), Arc::new(Semaphore::new(0)));
+    let expected = Arc::clone(&next);
+    let calls = Arc::new(Semaphore::new(0));
     // An event that is repeated or out of order is rejected, and its key then stays incomplete.
     let is_next = move |headers: &http::HeaderMap| {
         event_id(headers).is_some_and(|(key, n)| {
@@ -182,7 +178,8 @@ async fn round(setup: Setup<'_>, gateway: &str, events: u32) -> Result<Round> {
             .map(Program::cpu_time)
             .sum::<Result<Duration>>()
     };
-    let (cpu_before, began) = (cpu_time()?, Instant::now());
+    let cpu_before = cpu_time()?;
+    let began = Instant::now();
     let senders = senders.into_iter().map(async |(mut connection, requests)| {
         for request in requests {
             if !attempt(&mut connection, request).await {
@@ -202,7 +199,8 @@ async fn round(setup: Setup<'_>, gateway: &str, events: u32) -> Result<Round> {
     timeout(Duration::from_mins(5), calls.acquire_many(events))
         .await??
         .forget();
-    let (elapsed, cpu_time) = (began.elapsed(), cpu_time()?.saturating_sub(cpu_before));
+    let elapsed = began.elapsed();
+    let cpu_time = cpu_time()?.saturating_sub(cpu_before);
     if next.iter().any(|next| next.load(Relaxed) != events / KEYS) {
         return Err("an event was lost, repeated or out of order".into());
     }

@@ -42,9 +42,11 @@ pub async fn destination(
     accepts: impl AcceptRule,
 ) {
     while let Ok((stream, _)) = listener.accept().await {
-        let (calls, accepts) = (Arc::clone(&calls), accepts.clone());
+        let calls = Arc::clone(&calls);
+        let accepts = accepts.clone();
         let service = service_fn(move |request: http::Request<hyper::body::Incoming>| {
-            let (calls, mut response) = (Arc::clone(&calls), http::Response::new(String::new()));
+            let calls = Arc::clone(&calls);
+            let mut response = http::Response::new(String::new());
             if !accepts(request.headers()) {
                 *response.status_mut() = http::StatusCode::UNPROCESSABLE_ENTITY;
             }
@@ -69,10 +71,8 @@ impl Worker {
         more: &str,
         accepts: impl AcceptRule,
     ) -> Result<Self> {
-        let (listener, calls) = (
-            TcpListener::bind("127.0.0.1:0").await?,
-            Arc::new(Semaphore::new(0)),
-        );
+        let listener = TcpListener::bind("127.0.0.1:0").await?;
+        let calls = Arc::new(Semaphore::new(0));
         let to = listener.local_addr()?;
         tokio::spawn(destination(listener, Arc::clone(&calls), latency, accepts));
         let more = format!(
@@ -86,7 +86,8 @@ impl Worker {
 
     /// Starts the worker with `more` appended to its configuration. `more` must define the destination `a`.
     pub fn with(program: &str, queue: &Queue, more: &str) -> Result<Self> {
-        let (url, config) = (&queue.url, queue.directory.path().join("worker.toml"));
+        let url = &queue.url;
+        let config = queue.directory.path().join("worker.toml");
         let text = format!(
             "queue.url = '{url}'\nqueue.access_key = 'ladder'\nqueue.secret = 'env:SECRET'\n\
              admin.listen = '127.0.0.1:0'\nroutes = [{{ to = ['a'] }}]\n{more}"
@@ -150,7 +151,8 @@ impl Method<'_> {
                     secret: SECRET.to_owned().into(),
                 });
                 consumer.parking = ParkingSettings::File(queue.directory.path().join("parking"));
-                let (calls, began) = (Arc::new(Semaphore::new(0)), Instant::now());
+                let calls = Arc::new(Semaphore::new(0));
+                let began = Instant::now();
                 let all = Arc::clone(&calls).acquire_many_owned(ROUND_EVENTS);
                 let handler = move |_| {
                     calls.add_permits(1);
@@ -162,10 +164,8 @@ impl Method<'_> {
                 Ok(began.elapsed())
             }
             Self::Program(program) => {
-                let (worker, began) = (
-                    Worker::start(program, queue, Duration::ZERO, "", |_| true).await?,
-                    Instant::now(),
-                );
+                let worker = Worker::start(program, queue, Duration::ZERO, "", |_| true).await?;
+                let began = Instant::now();
                 worker.called(ROUND_EVENTS).await?;
                 worker.idle().await?;
                 Ok(began.elapsed())
@@ -215,10 +215,8 @@ pub async fn backlog(gateway: &str, program: &str, depth: u32) -> Result<()> {
     println!("| effects | MiB | held | receipts lost |\n|---|---|---|---|");
     for tenth in 1..=10 {
         worker.called(depth / 10).await?;
-        let (in_flight, lost) = (
-            worker.metric("in_flight").await?,
-            worker.metric("receipts_lost_total").await?,
-        );
+        let in_flight = worker.metric("in_flight").await?;
+        let lost = worker.metric("receipts_lost_total").await?;
         println!(
             "| {} | {} | {in_flight} | {lost} |",
             depth / 10 * tenth,

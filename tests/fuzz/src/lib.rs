@@ -80,10 +80,8 @@ pub fn policy(ordering: Ordering, same_id: SameIdPolicy) -> SourcePolicy {
 pub fn gateway(plugin: Arc<dyn Plugin>, policy: SourcePolicy) -> Arc<Gateway<MemoryPair>> {
     let clock: SharedClock = Arc::new(SystemClock);
     let telemetry = Arc::new(Telemetry::default());
-    let (tenant, name) = (
-        Name::new("t").expect("a name"),
-        Name::new("s").expect("a name"),
-    );
+    let tenant = Name::new("t").expect("a name");
+    let name = Name::new("s").expect("a name");
     let source = Source {
         quota: Arc::default(),
         metrics: telemetry.source(&tenant, &name),

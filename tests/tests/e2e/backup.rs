@@ -126,7 +126,8 @@ async fn a_backup_under_load_has_every_undelivered_event_and_every_claim() {
     let machine = Machine::new("").await;
     let gateway = machine.site.serve().await;
     park_two(&gateway).await;
-    let (accepted, is_done) = (RefCell::new(Vec::new()), Cell::new(false));
+    let accepted = RefCell::new(Vec::new());
+    let is_done = Cell::new(false);
     let load = async |customer: &'static str| {
         let mut count = 0_u32;
         while !is_done.get() {

@@ -34,7 +34,8 @@ async fn assert_rejected(
     rejection: Rejection,
     logged: &str,
 ) {
-    let (site, (status, text, reason)) = (site(plugin, ""), rejection);
+    let site = site(plugin, "");
+    let (status, text, reason) = rejection;
     let gateway = site.serve().await;
     let before = gateway.peak_memory().unwrap();
     let response = gateway.send(&Signed::post("acme/s", headers, body)).await;
@@ -147,10 +148,8 @@ async fn a_bomb_in_gzip_is_read_up_to_its_bound() {
 
 #[tokio::test]
 async fn a_bomb_in_brotli_fills_no_window_of_its_senders_choice() {
-    let (of_16_mib, of_1_gib) = (
-        brotli_bomb((15, 4), 6),
-        brotli_bomb((0x11 | 30 << 8, 14), 8),
-    );
+    let of_16_mib = brotli_bomb((15, 4), 6);
+    let of_1_gib = brotli_bomb((0x11 | 30 << 8, 14), 8);
     assert_rejected(
         "scrapfly",
         &[BROTLI],
@@ -193,10 +192,8 @@ async fn encodings_that_contradict_each_other_or_the_body_are_malformed() {
 async fn a_token_in_a_compressed_body_does_not_reach_the_queue() {
     let site = site("token", "options.token = \"json:/key|header:X-Key\"");
     let gateway = site.serve().await;
-    let (mut to, body) = (
-        Connection::to(gateway.ingress),
-        format!(r#"{{"key":"{KEY}"}}"#),
-    );
+    let mut to = Connection::to(gateway.ingress);
+    let body = format!(r#"{{"key":"{KEY}"}}"#);
     for body in [&body, "{}"] {
         let post = Signed::post("acme/s", &[GZIP, ("X-Key", KEY)], gzip(body.as_bytes()));
         to.assert_status(&post, 202).await;

@@ -33,9 +33,10 @@ pub fn copy(from: &Path, to: &Path) {
     for entry in std::fs::read_dir(from).expect("what the release left") {
         let entry = entry.expect("an entry");
         let to = to.join(entry.file_name());
-        match entry.file_type().expect("its type").is_dir() {
-            true => copy(&entry.path(), &to),
-            false => drop(std::fs::copy(entry.path(), to).expect("a copy")),
+        if entry.file_type().expect("its type").is_dir() {
+            copy(&entry.path(), &to)
+        } else {
+            drop(std::fs::copy(entry.path(), to).expect("a copy"))
         }
     }
 }
@@ -61,10 +62,8 @@ fn has_fields(now: &Value, before: &Value) -> bool {
 
 /// Checks that a gateway has the messages and claims that `fixtures` lists, followed by `added` other messages.
 async fn assert_intact(gateway: &Gateway, fixtures: &Path, added: usize) {
-    let (events, deliveries) = (
-        read(&fixtures.join("events.json")),
-        read(&fixtures.join("deliveries.json")),
-    );
+    let events = read(&fixtures.join("events.json"));
+    let deliveries = read(&fixtures.join("deliveries.json"));
     let now = gateway.queued().await;
     assert_eq!(now.len(), events.len() + added);
     for (now, before) in now.iter().zip(&events) {

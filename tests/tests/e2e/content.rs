@@ -217,7 +217,8 @@ fn attempts(source: &str, attempt: u32) -> Signed {
 
 #[tokio::test]
 async fn a_retry_that_counts_itself_is_a_duplicate() {
-    let (names, presets) = (["stripe", "hubspot", "notion"], ["intercom", "line"]);
+    let names = ["stripe", "hubspot", "notion"];
+    let presets = ["intercom", "line"];
     let (gateway, _directory) = gateway(&names, &presets).await;
     for source in names.into_iter().chain(presets) {
         one_event(&gateway, &attempts(source, 1), &attempts(source, 2)).await;

@@ -64,14 +64,13 @@ impl Totals {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_guarantee_is_violated_wherever_the_gateway_is_killed() {
-    let (from, seeds) = (
-        setup::env_number("CHAOS_FROM", 0),
-        setup::env_number("CHAOS_SEEDS", SEEDS),
-    );
+    let from = setup::env_number("CHAOS_FROM", 0);
+    let seeds = setup::env_number("CHAOS_SEEDS", SEEDS);
     let started = Instant::now();
     let mut left = from..from + seeds;
     let mut runs = JoinSet::new();
-    let (mut totals, mut failures) = (Totals::default(), Vec::new());
+    let mut totals = Totals::default();
+    let mut failures = Vec::new();
     loop {
         while runs.len() < CONCURRENCY
             && let Some(seed) = left.next()

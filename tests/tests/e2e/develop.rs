@@ -131,8 +131,10 @@ async fn status(to: SocketAddr, signed: &Signed) -> u16 {
 
 #[tokio::test]
 async fn listen_posts_a_sources_new_events_as_the_worker_does_and_leaves_them_in_the_queue() {
-    let (directory, application) = (folder(), Destination::default());
-    let (here, at) = (directory.path(), application.listen().await.unwrap());
+    let directory = folder();
+    let application = Destination::default();
+    let here = directory.path();
+    let at = application.listen().await.unwrap();
     let gateway = Gateway::serve(here, &[]).await;
     assert_eq!(status(gateway.ingress, &charge("evt_0", 0)).await, 202);
     let to = format!("http://localhost:{}/hooks", at.port());
@@ -170,7 +172,8 @@ async fn listen_posts_a_sources_new_events_as_the_worker_does_and_leaves_them_in
     fs::write(here.join("worker.toml"), route).unwrap();
     let _worker = Worker::start(here, &[]).await.unwrap();
     until("the worker has posted it", || async { other.calls() == 1 }).await;
-    let (mut by_worker, mut by_listen) = (other.latest().unwrap().0, by_listen.0);
+    let mut by_worker = other.latest().unwrap().0;
+    let mut by_listen = by_listen.0;
     for own in ["host", "user-agent"] {
         by_worker.remove(own);
         by_listen.remove(own);
@@ -181,7 +184,9 @@ async fn listen_posts_a_sources_new_events_as_the_worker_does_and_leaves_them_in
 
 #[tokio::test]
 async fn listen_waits_for_a_stopped_application_and_continues_after_a_rejection() {
-    let (directory, application, later) = (folder(), Destination::default(), port());
+    let directory = folder();
+    let application = Destination::default();
+    let later = port();
     let gateway = Gateway::serve(directory.path(), &[]).await;
     for id in ["evt_1", "evt_2"] {
         assert_eq!(status(gateway.ingress, &charge(id, 0)).await, 202);
@@ -315,7 +320,8 @@ async fn a_recording_passes_plugin_test_and_is_replayed_byte_for_byte() {
         (by_token, 202, "000004-acme.token.json"),
     ] {
         assert_eq!(status(at, &signed).await, response);
-        let (line, path) = (recorder.line().await, here.join("deliveries").join(file));
+        let line = recorder.line().await;
+        let path = here.join("deliveries").join(file);
         assert!(line.ends_with(file) && !line.contains("secret"), "{line}");
         assert_eq!(path.metadata().unwrap().permissions().mode() & 0o777, 0o600);
         assert!(!fs::read_to_string(path).unwrap().contains(SECRET));
@@ -496,7 +502,8 @@ async fn assert_rejected(directory: &Path, line: &str, words: &str) {
 async fn startup_errors_of_listen_and_record_have_hints() {
     let directory = folder();
     let gateway = Gateway::serve(directory.path(), &[]).await;
-    let (round, taken) = (gateway.ingress, gateway.admin);
+    let round = gateway.ingress;
+    let taken = gateway.admin;
     for (line, words) in [
         ("listen acme/githb", "hint: did you mean `acme/github`?"),
         (

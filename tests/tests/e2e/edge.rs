@@ -40,7 +40,8 @@ const API: &str = "api.listen = '127.0.0.1:0'\napi.admin_token = 'file:api.key'\
 
 /// Creates a site that polls its files, with a certificate for [`HOST`] in the files that [`TLS`] names.
 async fn tls_site(settings: &[&str]) -> (AppSite, Authority) {
-    let (site, authority) = (AppSite::new(settings).await, Authority::new());
+    let site = AppSite::new(settings).await;
+    let authority = Authority::new();
     edit(&site, "watch = '0s'", "watch = '100ms'");
     authority.issue(HOST).install(&site, "hooks");
     write(&site, "ca.pem", &authority.pem());

@@ -170,7 +170,8 @@ async fn signed_bytes_that_are_cut_elsewhere_are_no_event() {
         Signed::post("acme/oura", &headers, body.to_owned())
     };
     let cut = body.find(r#""text""#).unwrap();
-    let (last, before) = (&at[9..], &at[..9]);
+    let last = &at[9..];
+    let before = &at[..9];
     let longer = oura(&format!("{at}{}", &body[..cut]), &body[cut..]);
     let shorter = oura(before, &format!("{last}{body}"));
 
@@ -230,7 +231,8 @@ async fn an_unsigned_id_beside_a_signed_one_makes_no_second_event() {
         "key_forms.signing_token = \"raw\"\n",
     );
     let gateway = site.serve().await;
-    let (at, body) = (sign::timestamp(), r#"{"project":{"id":1}}"#);
+    let at = sign::timestamp();
+    let body = r#"{"project":{"id":1}}"#;
     let signed = format!("msg_1.{at}.{body}");
     let signature = format!(
         "v1,{}",

@@ -35,11 +35,10 @@ fn config(references: &[&str]) -> String {
 }
 
 async fn status(gateway: &Gateway, tenant: usize, secret: &str) -> u16 {
-    let (source, id) = (format!("t{tenant}/orders"), fastrand::u64(..).to_string());
-    let (mut to, order) = (
-        Connection::to(gateway.ingress),
-        setup::order(&source, secret, &id, "c", ""),
-    );
+    let source = format!("t{tenant}/orders");
+    let id = fastrand::u64(..).to_string();
+    let mut to = Connection::to(gateway.ingress);
+    let order = setup::order(&source, secret, &id, "c", "");
     to.send(&order).await.status
 }
 
@@ -65,7 +64,8 @@ async fn recovers(gateway: &Gateway) {
 #[tokio::test]
 async fn half_an_object_is_accepted_neither_while_serving_nor_at_a_restart() {
     let aws = Account::new().await;
-    let (one, two) = (config(&["env:SECRET"]), config(&["env:SECRET"; 2]));
+    let one = config(&["env:SECRET"]);
+    let two = config(&["env:SECRET"; 2]);
     aws.upload(&one).await;
     let mut gateway = aws.serve().await;
     assert_eq!(status(&gateway, 1, OLD).await, 404);
@@ -100,7 +100,8 @@ async fn the_last_good_object_serves_while_s3_is_unavailable_or_slow() {
     aws.expect("serve", 78, "larger than 16 MiB").await;
     // The proxy serves a valid configuration with the ETag of the invalid one in S3. If the gateway downloaded the
     // object again despite the unchanged ETag, it would report an error.
-    let (etag, text) = (aws.upload("no TOML").await, config(&["env:SECRET"]));
+    let etag = aws.upload("no TOML").await;
+    let text = config(&["env:SECRET"]);
     let whole = format!(
         "HTTP/1.1 200 OK\r\netag: {etag}\r\ncontent-length: {}\r\n\r\n{text}",
         text.len()

@@ -25,10 +25,8 @@ fn encoded(bytes: &[u8]) -> String {
 }
 
 fn token(key: &KeyPair, header: &Value, payload: &str) -> [String; 3] {
-    let (header, payload) = (
-        encoded(header.to_string().as_bytes()),
-        encoded(payload.as_bytes()),
-    );
+    let header = encoded(header.to_string().as_bytes());
+    let payload = encoded(payload.as_bytes());
     let random = SystemRandom::new();
     let der = key.serialize_der();
     let key = EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, &der, &random).unwrap();
@@ -129,7 +127,8 @@ impl Chain {
 
 #[tokio::test]
 async fn a_signature_that_brings_its_certificates_counts_under_the_pinned_root_alone() {
-    let (ours, other) = (Chain::new(), Chain::new());
+    let ours = Chain::new();
+    let other = Chain::new();
     let source = format!(
         "options.token = \"json:/signedPayload\"\noptions.algorithms = \"ES256\"\noptions.x5c_roots = \"{}\"\n\
          options.x5c_extensions = \"1.3.6.1.4.1.55555.1\"\noptions.id = \"claim:/uuid\"\n\

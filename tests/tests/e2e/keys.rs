@@ -104,7 +104,8 @@ async fn serve(host: &str, site: Arc<KeyServer>) -> (std::net::SocketAddr, Strin
         .unwrap();
     let acceptor = TlsAcceptor::from(Arc::new(tls));
     let server = hookgate_tests::http_server::listen(move |stream| {
-        let (acceptor, site) = (acceptor.clone(), Arc::clone(&site));
+        let acceptor = acceptor.clone();
+        let site = Arc::clone(&site);
         async move {
             let Ok(mut stream) = acceptor.accept(stream).await else {
                 return;
@@ -200,7 +201,8 @@ async fn plugin_test_fetches_the_certificate_of_a_recorded_delivery() {
     let sns = Arc::new(KeyServer::default());
     sns.has(GOOD, 200, CERTIFICATE);
     let (gateway, directory) = gateway(&sns).await;
-    let (here, to) = (directory.path(), format!("--to http://{}", gateway.ingress));
+    let here = directory.path();
+    let to = format!("--to http://{}", gateway.ingress);
     let (_recorder, recorder) = develop::record(here, &to).await;
     let signed = notification("n-1", &at(GOOD));
     let response = Connection::to(recorder).send(&signed).await;
@@ -379,7 +381,8 @@ async fn a_source_open_to_all_google_customers_is_reported_and_a_restricted_one_
     let gateway = Gateway::serve(directory.path(), &[]).await;
     let mut to = Connection::to(gateway.ingress);
     let mut send = async |signed: Signed| to.send(&signed).await.status;
-    let (own, stranger) = ("push@ours.example", "push@theirs.example");
+    let own = "push@ours.example";
+    let stranger = "push@theirs.example";
     assert_eq!(send(push("1", "orders", stranger)).await, 202);
 
     // The warning appears in `check`, in the startup log, in the readiness response and in a metric.

@@ -260,7 +260,9 @@ async fn every_providers_retry_is_one_event_and_its_nearest_sibling_another() {
     providers.retain(|provider| provider.sign("evt_1", 1_700_000_000_000, None).is_some());
     let (gateway, _directory) = gateway(&providers).await;
     let mut to = Connection::to(gateway.ingress);
-    let (mut wrong, mut retried, mut siblings) = (Vec::new(), 0, 0);
+    let mut wrong = Vec::new();
+    let mut retried = 0;
+    let mut siblings = 0;
     for provider in &providers {
         let name = &provider.manifest().name;
         let now = SystemClock.wall_ms();

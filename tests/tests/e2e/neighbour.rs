@@ -69,7 +69,8 @@ async fn a_greedy_tenant_causes_no_rejection_for_another() {
         .expect("a plugin is linked");
     let gateway = Gateway::serve(directory.path(), &[("SECRET", SECRET)]).await;
 
-    let (mut greedy, to) = (JoinSet::new(), gateway.ingress);
+    let mut greedy = JoinSet::new();
+    let to = gateway.ingress;
     for client in 0..8 {
         greedy.spawn(flood(to, |_| Signed::post("greedy/endless", &[], "{}")));
         greedy.spawn(flood(to, move |n| unknown_key(1000 * client + n)));

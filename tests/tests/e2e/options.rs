@@ -130,7 +130,8 @@ fn site<'a>(sources: impl Iterator<Item = (&'a str, &'a str)>) -> Site {
         };
         let options = options.replace("; ", "\noptions.");
         let lines = format!("repeat = 'duplicate'\n{own}\noptions.{options}");
-        let (name, secrets) = (format!("s-{number}"), [(secret.0, secret.1.as_bytes())]);
+        let name = format!("s-{number}");
+        let secrets = [(secret.0, secret.1.as_bytes())];
         site = site.source(&name, plugin, &secrets, &lines);
     }
     site

@@ -114,7 +114,8 @@ async fn each_is_in_the_queue(rows: &[Row]) {
         let found = messages(&gateway, row.source).await.len();
         let sent = row.deliveries.len();
         if found != sent {
-            let (source, from) = (row.source, row.from);
+            let source = row.source;
+            let from = row.from;
             wrong.push(format!(
                 "{source} ({from}): {found} of {sent}; answered {responses:?}"
             ));

@@ -43,11 +43,13 @@ async fn published_signatures_are_handled_over_http_as_published() {
     let (gateway, all) = gateway(directory.path()).await;
     assert!(all.len() >= 62, "{} signatures", all.len());
     let mut connection = Connection::to(gateway.ingress);
-    let (mut accepted, mut wrong) = (0, Vec::new());
+    let mut accepted = 0;
+    let mut wrong = Vec::new();
     for (n, published) in all.iter().enumerate() {
         let response = connection.send(&published.delivery).await;
         if !published.is_expected(&response) {
-            let (title, valid) = (&published.title, published.valid);
+            let title = &published.title;
+            let valid = published.valid;
             wrong.push(format!("{n} {title} {valid}: {response:?}"));
         }
         accepted += usize::from(published.is_event && response.is_success() && !response.duplicate);

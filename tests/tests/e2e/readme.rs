@@ -82,7 +82,8 @@ fn commands(text: &str) -> Vec<&str> {
 
 /// Returns the tables of a TOML file for whose header line `keeps` returns true.
 fn tables(text: &str, keeps: impl Fn(&str) -> bool) -> String {
-    let (mut kept, mut is_kept) = (String::new(), false);
+    let mut kept = String::new();
+    let mut is_kept = false;
     for line in text.split_inclusive('\n') {
         if line.starts_with('[') {
             is_kept = keeps(line.trim_end());
@@ -188,7 +189,8 @@ impl Shell {
 
     /// Starts a program in the background, and waits until it is ready.
     async fn start(&mut self, line: &str) {
-        let (command, here) = (self.command(line), self.site.path());
+        let command = self.command(line);
+        let here = self.site.path();
         if line.starts_with("hookgate serve") {
             self.gateway = Some(Gateway::launch(command, here).await);
         } else {
@@ -213,7 +215,8 @@ impl Shell {
 
     /// Asserts that the application has accepted exactly one event, and that it came from `source`.
     fn assert_one_event_from(&self, source: &str) {
-        let (called, start) = (self.application.called(), format!("/{source} "));
+        let called = self.application.called();
+        let start = format!("/{source} ");
         assert!(
             matches!(&called[..], [event] if event.starts_with(&start)),
             "{called:?}"
@@ -367,16 +370,20 @@ async fn the_demo_prints_the_lines_that_are_quoted_and_leaves_nothing_behind() {
     // Ignore counts, which depend on the timing of each kill. A line that ends in a status code is compared exactly.
     let is_digit = |c: char| c.is_ascii_digit();
     let words = |text: &str| {
-        let lines = text.lines().map(|line| match line.ends_with(is_digit) {
-            true => line.to_owned(),
-            false => line.replace(is_digit, ""),
+        let lines = text.lines().map(|line| {
+            if line.ends_with(is_digit) {
+                line.to_owned()
+            } else {
+                line.replace(is_digit, "")
+            }
         });
         lines.collect::<Vec<_>>().join("\n")
     };
     let excerpt = blocks(GETTING_STARTED, "text")
         .into_iter()
         .find(|block| block.contains("\nOK: "));
-    let (excerpt, printed) = (words(excerpt.expect("the demo's lines")), words(&printed));
+    let excerpt = words(excerpt.expect("the demo's lines"));
+    let printed = words(&printed);
     let mut rest = printed.lines();
     for line in excerpt.lines() {
         assert!(rest.any(|printed| printed == line), "{line}\n{printed}");

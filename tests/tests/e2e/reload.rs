@@ -38,7 +38,8 @@ const HEADERS: [&str; 2] = ["X-First-Signature", "X-Second-Signature"];
 
 /// Returns version `n` of the configuration. The source's signature header and its key both alternate between versions.
 fn version(n: usize, watch: &str) -> String {
-    let (header, key) = (HEADERS[n % 2], n % 2);
+    let header = HEADERS[n % 2];
+    let key = n % 2;
     format!(
         "{}watch = \"{watch}\"\n\n[tenants.acme.sources.orders]\nplugin = \"hmac\"\n\
          secrets.secret = [\"file:key{key}\"]\noptions.header = \"{header}\"\noptions.id = \"json:/id\"\n",
@@ -154,10 +155,8 @@ async fn two_hundred_swaps_under_load_fail_no_delivery_and_misclassify_none() {
     let at = site("20ms");
     let path = |name: &str| at.path().join(name);
     let gateway = Gateway::serve(at.path(), &[]).await;
-    let (stop, all) = (
-        Arc::new(AtomicBool::new(false)),
-        Arc::new(AtomicUsize::new(0)),
-    );
+    let stop = Arc::new(AtomicBool::new(false));
+    let all = Arc::new(AtomicUsize::new(0));
     let senders: Vec<_> = (0..SENDERS)
         .map(|n| {
             let to = Connection::to(gateway.ingress);
@@ -166,7 +165,8 @@ async fn two_hundred_swaps_under_load_fail_no_delivery_and_misclassify_none() {
         .collect();
     for n in 1..=SWAPS {
         let result = if n % 5 == 3 { "refused" } else { "taken" };
-        let (before, delivered) = (gateway.reloads(result).await, all.load(Ordering::SeqCst));
+        let before = gateway.reloads(result).await;
+        let delivered = all.load(Ordering::SeqCst);
         match n % 5 {
             0 => replace(&path("plugins/hmac.wasm"), variant(n)),
             1 => replace(&path("hookgate.toml"), version(n / 5 + 1, "20ms")),
@@ -225,10 +225,8 @@ async fn a_broken_plugin_dropped_in_changes_nothing_and_reports_why() -> io::Res
 async fn removing_a_used_plugin_and_an_invalid_configuration_are_rejected() -> io::Result<()> {
     let at = site("0s");
     // Use a name that no shipped provider has, because a shipped provider would serve as the fallback.
-    let (own, file) = (
-        at.path().join("plugins/own.json"),
-        at.path().join("hookgate.toml"),
-    );
+    let own = at.path().join("plugins/own.json");
+    let file = at.path().join("hookgate.toml");
     fs::write(
         &own,
         r#"{"v":1,"name":"own","version":"1","of":"hmac","options":{}}"#,

@@ -99,10 +99,8 @@ impl SingleSite {
 
     /// Changes the file, sends SIGHUP, and returns whether the change was applied.
     async fn reload(&self, gateway: &Gateway, sections: &str) -> bool {
-        let (taken, rejected) = (
-            gateway.reloads("taken").await,
-            gateway.reloads("refused").await,
-        );
+        let taken = gateway.reloads("taken").await;
+        let rejected = gateway.reloads("refused").await;
         self.configure(sections);
         gateway.signal(Signal::HUP).unwrap();
         until("the reload ends", async || {

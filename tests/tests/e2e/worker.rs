@@ -117,10 +117,8 @@ endpoint = "{dynamodb}"
         };
         let destination = Destination::default();
         let at = destination.listen().await.expect("a destination");
-        let (directory, admin) = (
-            setup::directory(),
-            SocketAddr::from(([127, 0, 0, 1], port())),
-        );
+        let directory = setup::directory();
+        let admin = SocketAddr::from(([127, 0, 0, 1], port()));
         let queue = format!("http://{}/000000000000", consumed.queue());
         let config = format!(
             r#"

@@ -97,7 +97,8 @@ impl DynamoStore {
 
     /// Returns a finding for each missing permission. The probe calls do not modify the table.
     async fn permissions(&self) -> Vec<Finding> {
-        let (client, table) = (&self.client, &self.table);
+        let client = &self.client;
+        let table = &self.table;
         let get = client
             .get_item()
             .table_name(table)

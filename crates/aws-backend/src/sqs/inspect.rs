@@ -189,10 +189,8 @@ impl SqsQueue {
         let arn = arn.map_err(|error| unread(&CallFailure::Refused(error.to_string())))?;
         // arn:aws:sqs:REGION:ACCOUNT:NAME
         let mut parts = arn.rsplit(':');
-        let (name, account) = (
-            parts.next().unwrap_or_default(),
-            parts.next().unwrap_or_default(),
-        );
+        let name = parts.next().unwrap_or_default();
+        let account = parts.next().unwrap_or_default();
         let url = self.client.get_queue_url().queue_name(name);
         let url = url.queue_owner_aws_account_id(account).send().await;
         let url = url.map_err(|error| unread(&aws::failure(&error)))?;

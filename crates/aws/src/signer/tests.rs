@@ -104,7 +104,8 @@ async fn another_body_within_a_second_is_signed_with_the_first_timestamp() {
             token,
             ..FIRST
         };
-        let (ms, body) = (1899, "a longer body");
+        let ms = 1899;
+        let body = "a longer body";
         assert_signed_at(first.ms, first, Call { ms, body, ..first }).await;
     }
 }

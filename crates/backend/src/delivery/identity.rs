@@ -128,7 +128,8 @@ impl EventKey {
 
     /// Returns the event's message group id for the source's ordering mode.
     pub fn group_id(&self, ordering: Ordering, ordering_key: Option<&str>) -> String {
-        let (tenant, source) = (&self.tenant, &self.source);
+        let tenant = &self.tenant;
+        let source = &self.source;
         let value = match (ordering, ordering_key) {
             (Ordering::Source, _) => return format!("{tenant}.{source}"),
             (Ordering::Key, Some(key)) => key,

@@ -183,7 +183,8 @@ impl Envelope<'_> {
     /// Builds the JSON of the `hookgate` attribute in one pass. Headers that would exceed the size limit are omitted.
     fn context(&self, encoding: Encoding) -> String {
         const LONGEST_END: &str = r#"],"flags":["possible-duplicate","same-id","same-content","headers-cut","metadata-only","spilled"]}"#;
-        let (event, delivery) = (self.event, self.delivery);
+        let event = self.event;
+        let delivery = self.delivery;
         let sequence = event.sequence.as_deref().and_then(carried);
         let id = event.id.as_deref().and_then(as_sent);
         let is_named = |label: &EventPart| match label {
@@ -290,7 +291,8 @@ impl Envelope<'_> {
     /// Appends `[name,value]` for each header that may be forwarded, until `json` would exceed `limit` bytes. Kept
     /// signatures are always appended. Returns whether headers were omitted because of the limit.
     fn write_headers(&self, json: &mut Vec<u8>, mut limit: usize) -> bool {
-        let (headers, start) = (&self.delivery.headers, json.len());
+        let headers = &self.delivery.headers;
+        let start = json.len();
         let write = |json: &mut Vec<u8>, name: &HeaderName, value| {
             if json.len() > start {
                 json.push(b',');

@@ -9,7 +9,9 @@ use crate::delivery::{EventKey, Name};
 /// Parses `TENANT/SOURCE/ID`, where the id is a `ce-id` or the id that the provider sent.
 pub fn parse_event(text: &str) -> Option<EventKey> {
     let mut parts = text.splitn(3, '/');
-    let (tenant, source, id) = (parts.next()?, parts.next()?, parts.next()?);
+    let tenant = parts.next()?;
+    let source = parts.next()?;
+    let id = parts.next()?;
     Some(EventKey::new(
         Name::new(tenant)?,
         Name::new(source)?,

@@ -143,7 +143,8 @@ impl ClaimStore for MemoryStore {
     }
 
     fn search(&self, event: &EventKey) -> Result<Option<Vec<String>>, StoreError> {
-        let (claims, now) = (self.claims(), self.clock.wall_ms());
+        let claims = self.claims();
+        let now = self.clock.wall_ms();
         let ids = claims
             .by_key
             .iter()

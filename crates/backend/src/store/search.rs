@@ -63,7 +63,9 @@ pub async fn scan_for(
     events: &[EventKey],
     mut progress: impl FnMut(u64),
 ) -> Result<SearchMatches, StoreError> {
-    let (mut matches, mut cursor, mut records_read) = (SearchMatches::new(), None, 0);
+    let mut matches = SearchMatches::new();
+    let mut cursor = None;
+    let mut records_read = 0;
     loop {
         let page = store.scan_page(cursor).await?;
         for claim in &page.claims {
@@ -89,7 +91,8 @@ pub async fn scan_for(
 /// content.
 pub fn matching_id(event: &EventKey, key: &str, body_sha256: &str) -> Option<String> {
     let id = format!("{}~{body_sha256}", event.public_id());
-    let (tenant, source) = (event.tenant().clone(), event.source().clone());
+    let tenant = event.tenant().clone();
+    let source = event.source().clone();
     let candidate = EventKey::new(tenant, source, Identity::parse(&id)?);
     (candidate.claim_key() == key).then_some(id)
 }

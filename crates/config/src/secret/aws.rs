@@ -32,7 +32,8 @@ impl AwsSecret {
     /// spaces in a name.
     pub(super) fn parse(keeper: SecretService, text: &str) -> Option<Self> {
         let mut parts = text.splitn(2, '#').map(|part| part.trim().to_owned());
-        let (name, key) = (parts.next()?, parts.next());
+        let name = parts.next()?;
+        let key = parts.next();
         (!name.is_empty() && key.as_deref() != Some("")).then_some(Self { keeper, name, key })
     }
 

@@ -66,7 +66,8 @@ fn values_are_read_as_people_paste_them_and_empty_ones_remove_their_setting() {
 
 #[test]
 fn a_stored_secret_is_kept_unless_it_is_replaced_or_removed() {
-    let (first, second) = (json!({ "stored": "1" }), json!({ "stored": "2" }));
+    let first = json!({ "stored": "1" });
+    let second = json!({ "stored": "2" });
     let list = || {
         [input(
             "s",

@@ -73,7 +73,8 @@ pub(super) fn combine(
             name: backlog.name.clone(),
             ..LatestResults::default()
         };
-        let (is_paused, has_history) = (backlog.paused_since.is_some(), health.is_ok());
+        let is_paused = backlog.paused_since.is_some();
+        let has_history = health.is_ok();
         all.insert(
             &backlog.name,
             Destination {
@@ -240,18 +241,14 @@ async fn details(visit: &Visit, message: Markup) -> Result<Reply> {
         ),
         None => (None, visit.object.clone()),
     };
-    let ((all, notices), steps) = (
-        read(visit, own_backlog(visit, &path, &name).await?).await?,
-        setup::after_destination(visit).await,
-    );
+    let (all, notices) = read(visit, own_backlog(visit, &path, &name).await?).await?;
+    let steps = setup::after_destination(visit).await;
     let destination = all
         .into_iter()
         .find(|found| found.latest.name == name)
         .unwrap_or_default();
-    let (latest, failure) = (
-        &destination.latest,
-        latest_failure(visit, &destination.latest).await,
-    );
+    let latest = &destination.latest;
+    let failure = latest_failure(visit, &destination.latest).await;
     let body = html! {
         (message) (notices) (steps.unwrap_or_default())
         @if destination.is_paused {
@@ -270,7 +267,8 @@ async fn details(visit: &Visit, message: Markup) -> Result<Reply> {
         }
         (failure.unwrap_or_default())
     };
-    let (url, only_this) = (visit.link(&path), [("destination", &visit.object)]);
+    let url = visit.link(&path);
+    let only_this = [("destination", &visit.object)];
     let can_test = object
         .as_ref()
         .is_none_or(|object| object.settings.url.is_some());
@@ -300,17 +298,18 @@ pub(crate) async fn change(visit: Arc<Visit>) -> Result<Reply> {
         }
         Some("test") => {
             let result: TestResult = visit.post(&format!("{path}/test"), &json!({})).await?;
-            let message = match result.delivered {
-                true => notice(
+            let message = if result.delivered {
+                notice(
                     "good",
                     &format!("the test event was delivered in {} ms", result.latency_ms),
                     None,
-                ),
-                false => notice(
+                )
+            } else {
+                notice(
                     "bad",
                     &format!("the test failed: {}", result.error.unwrap_or_default()),
                     result.hint.as_deref(),
-                ),
+                )
             };
             details(&visit, message).await
         }

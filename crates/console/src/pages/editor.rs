@@ -69,9 +69,10 @@ fn path<F: ObjectForm>(name: &str) -> String {
 
 /// Returns the page that shows an object, or the list if `name` is empty.
 fn page_url<F: ObjectForm>(visit: &Visit, name: &str) -> String {
-    match F::HAS_PAGE && !name.is_empty() {
-        true => visit.link(&path::<F>(name)),
-        false => visit.link(&format!("/{}s", F::NOUN)),
+    if F::HAS_PAGE && !name.is_empty() {
+        visit.link(&path::<F>(name))
+    } else {
+        visit.link(&format!("/{}s", F::NOUN))
     }
 }
 
@@ -98,7 +99,8 @@ fn page<F: ObjectForm>(
     mut draft: Draft,
     problem: Option<&Problem>,
 ) -> Result<Reply> {
-    let (noun, is_new) = (F::NOUN, draft.is_new());
+    let noun = F::NOUN;
+    let is_new = draft.is_new();
     let mut hidden = visit.fields.select(&["provider", "kind"]);
     // A form that is shown again keeps the tag of the object that the visitor first saw.
     let etag = visit.fields.get("etag").or(draft.etag.as_deref());
@@ -115,9 +117,10 @@ fn page<F: ObjectForm>(
             .iter()
             .map(|(name, value)| (*name, visit.fields.get(name).unwrap_or(value))),
     );
-    let (title, button) = match is_new {
-        true => (format!("Add a {noun}"), format!("Add the {noun}")),
-        false => (format!("Edit the {noun} {}", visit.object), "Save".into()),
+    let (title, button) = if is_new {
+        (format!("Add a {noun}"), format!("Add the {noun}"))
+    } else {
+        (format!("Edit the {noun} {}", visit.object), "Save".into())
     };
     let form = Form {
         settings: &draft.settings,
@@ -221,17 +224,16 @@ async fn put<F: ObjectForm>(
     settings: &Value,
     query: &str,
 ) -> Result<TenantObject<IgnoredAny>> {
-    match draft.is_new() {
-        true => Ok(create(visit, &format!("/{}s", F::NOUN), query, settings)
+    if draft.is_new() {
+        Ok(create(visit, &format!("/{}s", F::NOUN), query, settings)
             .await?
-            .1),
-        false => {
-            change_object::<F, _>(
-                visit,
-                ApiCall::new(Method::PUT, &(path::<F>(&visit.object) + query)).with_json(settings),
-            )
-            .await
-        }
+            .1)
+    } else {
+        change_object::<F, _>(
+            visit,
+            ApiCall::new(Method::PUT, &(path::<F>(&visit.object) + query)).with_json(settings),
+        )
+        .await
     }
 }
 

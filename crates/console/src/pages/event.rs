@@ -34,10 +34,8 @@ pub(super) fn outcome(entry: &TimelineEntry) -> Markup {
 }
 
 fn entries(timeline: &Timeline) -> Markup {
-    let (all, omitted) = (
-        &timeline.entries,
-        timeline.entries.len().saturating_sub(2 * EACH_END),
-    );
+    let all = &timeline.entries;
+    let omitted = timeline.entries.len().saturating_sub(2 * EACH_END);
     html! {
         ol.timeline {
             @for (index, entry) in all.iter().enumerate() {
@@ -93,10 +91,8 @@ fn request(mut request: StoredRequest) -> Markup {
 }
 
 fn actions(visit: &Visit, event: &Event, has_body: bool) -> Markup {
-    let (since, until) = (
-        rfc3339(event.received_at),
-        rfc3339(Timestamp(event.received_at.0 + 1)),
-    );
+    let since = rfc3339(event.received_at);
+    let until = rfc3339(Timestamp(event.received_at.0 + 1));
     let only_this = [
         ("source", &event.source),
         ("id", &event.id),
@@ -115,7 +111,8 @@ fn actions(visit: &Visit, event: &Event, has_body: bool) -> Markup {
 
 pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
     let mut timeline = timeline(&visit, &visit.object).await?;
-    let (stored, event) = (timeline.request.take(), timeline.event.as_ref());
+    let stored = timeline.request.take();
+    let event = timeline.event.as_ref();
     let buttons = event.map(|event| actions(&visit, event, stored.is_some()));
     let body = html! {
         (gaps(&timeline.gaps))

@@ -229,13 +229,10 @@ async fn first_steps(visit: &Visit) -> Markup {
         let advice = html! { "A tenant is a customer or a team, with its own sources, destinations and events." };
         return html! { div.card.flush { (empty("Welcome to Hookgate", html! { (advice) br; (setup::add_button(visit, "tenant", visit.is_admin())) })) } };
     }
-    let advice = match visit.tenant.is_some() {
-        true => {
-            html! { "Give the URL of " a href=(visit.link("/sources")) { "a source" } " to its provider, or choose a longer period." }
-        }
-        false => {
-            html! { a href="/console/tenants" { "Choose a tenant" } " to find the URLs of its sources, or choose a longer period." }
-        }
+    let advice = if visit.tenant.is_some() {
+        html! { "Give the URL of " a href=(visit.link("/sources")) { "a source" } " to its provider, or choose a longer period." }
+    } else {
+        html! { a href="/console/tenants" { "Choose a tenant" } " to find the URLs of its sources, or choose a longer period." }
     };
     html! { div.card.flush { (empty("No deliveries in this period", advice)) } }
 }

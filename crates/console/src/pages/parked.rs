@@ -72,7 +72,8 @@ fn lacks_route(key: &ParkedKey) -> bool {
 }
 
 fn actions(visit: &Visit, key: &ParkedKey) -> Markup {
-    let (url, hidden) = (visit.link("/parked/key"), [("key", key.key.as_str())]);
+    let url = visit.link("/parked/key");
+    let hidden = [("key", key.key.as_str())];
     let button = |action, label, class| action_button(&url, action, label, class, &hidden);
     let question = format!(
         "Remove {} of this key without delivering anything?",

@@ -63,9 +63,10 @@ fn destination(destination: &DestinationPreview) -> Markup {
 pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
     let path = format!("/deliveries/{}", segment(&visit.object));
     let preview: EventPreview = visit.get(&format!("{path}/preview")).await?;
-    let unrouted = match visit.is_operator() {
-        true => "a provider's event is then parked",
-        false => "a provider's event is then parked, unless one of the operator's routes matches",
+    let unrouted = if visit.is_operator() {
+        "a provider's event is then parked"
+    } else {
+        "a provider's event is then parked, unless one of the operator's routes matches"
     };
     let body = html! {
         div.introduction { p { "How the current settings would deliver this event. Nothing is sent, and secrets are shown as ***." } }

@@ -50,7 +50,8 @@ fn row(visit: &Visit, route: &TenantObject<RouteSettings>, can_edit: bool) -> Ma
 
 pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
     let routes: List<TenantObject<RouteSettings>> = visit.get("/routes").await?;
-    let (can_edit, steps) = (visit.can_edit().await, setup::steps(&visit).await);
+    let can_edit = visit.can_edit().await;
+    let steps = setup::steps(&visit).await;
     let routing: TenantRouting = visit.get("/routing").await?;
     let unmatched = match routing.settings.unmatched.or(routing.defaults.unmatched) {
         Some(Unmatched::Skip) => {

@@ -56,10 +56,8 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
     let secrets = source.settings.secrets.unwrap_or_default();
     let provider = provider(&visit, &plugin).await;
     let deliveries = deliveries(&visit).await;
-    let (url, can_edit) = (
-        visit.link(&path),
-        visit.can_act() && source.managed_by == ManagedBy::Api,
-    );
+    let url = visit.link(&path);
+    let can_edit = visit.can_act() && source.managed_by == ManagedBy::Api;
     let body = html! {
         div.columns {
             section.card {

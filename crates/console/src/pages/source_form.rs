@@ -273,9 +273,8 @@ pub(crate) async fn show_rotation(visit: Arc<Visit>) -> Result<Reply> {
 }
 
 pub(crate) async fn rotate(visit: Arc<Visit>) -> Result<Reply> {
-    let (path, field) = (source_path(&visit), |name| {
-        visit.fields.get(name).unwrap_or_default()
-    });
+    let path = source_path(&visit);
+    let field = |name| visit.fields.get(name).unwrap_or_default();
     let call = ApiCall::new(
         Method::PUT,
         &format!("{path}/secrets/{}", segment(field("secret"))),

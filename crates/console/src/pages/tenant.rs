@@ -47,7 +47,8 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
     let (tenant, etag): (Tenant, _) = visit.send(ApiCall::new(Method::GET, "")).await?;
     // Otherwise "Pause" on an outdated page would enable a tenant that has been disabled since.
     let seen = [("etag", etag.as_str())];
-    let (url, state) = (visit.link("/settings"), tenant.state.name());
+    let url = visit.link("/settings");
+    let state = tenant.state.name();
     let meaning = match state {
         "active" => "Events are accepted and delivered.",
         "paused" => "Events are accepted, and wait until the tenant is resumed.",

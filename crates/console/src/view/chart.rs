@@ -83,14 +83,15 @@ impl Chart {
 
     pub fn draw(&self, activity: &Activity) -> Markup {
         let steps = &activity.steps;
-        let heights = steps.iter().map(|counts| match self.is_stacked {
-            true => self.values(counts).sum(),
-            false => self.values(counts).max().unwrap_or(0),
+        let heights = steps.iter().map(|counts| {
+            if self.is_stacked {
+                self.values(counts).sum()
+            } else {
+                self.values(counts).max().unwrap_or(0)
+            }
         });
-        let (top, width) = (
-            axis_top(heights.max().unwrap_or(0)),
-            steps.len() as u64 * STEP,
-        );
+        let top = axis_top(heights.max().unwrap_or(0));
+        let width = steps.len() as u64 * STEP;
         let is_long = steps
             .last()
             .is_some_and(|last| last.start.0 - activity.total.start.0 > 86_400_000);

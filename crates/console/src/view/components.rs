@@ -71,7 +71,8 @@ pub(crate) fn pager(
     filter: &[(&str, &str)],
     next: Option<&str>,
 ) -> Markup {
-    let (path, is_first) = (visit.link(path), visit.fields.get("after").is_none());
+    let path = visit.link(path);
+    let is_first = visit.fields.get("after").is_none();
     html! {
         @if !is_first || next.is_some() {
             nav.pager aria-label="Pages" {

@@ -34,16 +34,18 @@ struct Control<'a> {
 
 impl Control<'_> {
     fn text_box(&self, is_secret: bool, is_multiline: bool) -> Markup {
-        let (input, notes) = (self.input, format!("{}-notes", self.id));
+        let input = self.input;
+        let notes = format!("{}-notes", self.id);
         let value = if is_secret {
             String::new()
         } else {
             self.values.concat()
         };
-        let is_required = match is_secret {
+        let is_required = if is_secret {
             // A rejected form has lost its secret, and must not be saved without it.
-            true => self.is_set() || (input.is_required && self.stored.is_null()),
-            false => input.is_required,
+            self.is_set() || (input.is_required && self.stored.is_null())
+        } else {
+            input.is_required
         };
         let invalid = (!self.errors.is_empty()).then_some("true");
         html! {
@@ -59,10 +61,8 @@ impl Control<'_> {
     }
 
     fn secret(&self, secret: SecretInput) -> Markup {
-        let (name, count) = (
-            self.input.stored_name(),
-            self.stored.as_array().map_or(1, Vec::len),
-        );
+        let name = self.input.stored_name();
+        let count = self.stored.as_array().map_or(1, Vec::len);
         let chosen = self
             .submitted
             .and_then(|fields| fields.get(&name))
@@ -115,7 +115,8 @@ impl Control<'_> {
 
 impl Render for Control<'_> {
     fn render(&self) -> Markup {
-        let (input, name) = (self.input, self.input.name());
+        let input = self.input;
+        let name = self.input.name();
         let is_chosen = |value: &str| self.values.iter().any(|chosen| chosen == value);
         html! {
             @match &input.kind {

@@ -58,7 +58,8 @@ async fn status(tenant: &Scoped, name: &str, is_paused: Option<bool>) -> ApiResu
 }
 
 async fn test(tenant: &Scoped, name: &str, call: &Call) -> ApiResult<Response> {
-    let (full_name, config) = (full_name(tenant, name)?, tenant.scope.config());
+    let full_name = full_name(tenant, name)?;
+    let config = tenant.scope.config();
     if call.is_dry_run {
         return Ok(reply::json(StatusCode::OK, &TestResult::default()));
     }

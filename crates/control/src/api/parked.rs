@@ -105,7 +105,8 @@ struct ParkedChange {
 
 /// Joins the host's pages, so that their number does not reveal how many keys other tenants have parked.
 async fn scan(host: Arc<dyn Host>, mut request: ParkedRequest) -> ApiResult<ParkedPage> {
-    let (started, mut items) = (Instant::now(), Vec::new());
+    let started = Instant::now();
+    let mut items = Vec::new();
     loop {
         let page = host.parked(request.clone()).await?;
         request.limit = request.limit.saturating_sub(page.items.len());

@@ -133,10 +133,8 @@ async fn list_tokens(
     ListQuery(query, paging): ListQuery<TenantFilter>,
 ) -> ApiResult<Response> {
     let read = state.run(move |control| {
-        let (tenant, after) = (
-            query.tenant.as_deref(),
-            paging.after.as_deref().unwrap_or_default(),
-        );
+        let tenant = query.tenant.as_deref();
+        let after = paging.after.as_deref().unwrap_or_default();
         paging.read(
             |limit| control.with_store(|store| store.tokens(tenant, after, limit as u64)),
             |last| last.id.clone(),

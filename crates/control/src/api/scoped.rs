@@ -29,7 +29,8 @@ impl FromRequestParts<Arc<ApiState>> for Scoped {
         let names = RawPathParams::from_request_parts(parts, state).await;
         let mut names = names.iter().flatten();
         let tenant = names.find_map(|(key, name)| (key == "tenant").then(|| name.to_owned()));
-        let (actor, tenant) = (actor(parts)?, tenant.unwrap_or_default());
+        let actor = actor(parts)?;
+        let tenant = tenant.unwrap_or_default();
         Ok(Self {
             scope: Arc::new(
                 state
@@ -62,7 +63,8 @@ impl Scoped {
         &self,
         work: impl FnOnce(&mut HistoryStore, &TenantScope) -> ApiResult<T> + Send + 'static,
     ) -> ApiResult<T> {
-        let (permit, scope) = (self.permit().await?, Arc::clone(&self.scope));
+        let permit = self.permit().await?;
+        let scope = Arc::clone(&self.scope);
         let operation = self
             .state
             .run_with(&self.state.limits.history, move |control| {

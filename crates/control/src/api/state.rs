@@ -122,10 +122,8 @@ impl ApiState {
         permits: &Arc<Semaphore>,
         operation: impl FnOnce(&Control) -> ApiResult<T> + Send + 'static,
     ) -> ApiResult<T> {
-        let (permit, state) = (
-            turn(Arc::clone(permits).acquire_owned()).await?,
-            Arc::clone(self),
-        );
+        let permit = turn(Arc::clone(permits).acquire_owned()).await?;
+        let state = Arc::clone(self);
         self.join(tokio::task::spawn_blocking(move || {
             let _permit = permit;
             operation(&state.control)

@@ -67,7 +67,8 @@ async fn get_activity(
     tenant: Scoped,
     QueryParameters(query): QueryParameters<PeriodParameter>,
 ) -> ApiResult<Response> {
-    let (period, now) = (query.period.unwrap_or_default(), tenant.now());
+    let period = query.period.unwrap_or_default();
+    let now = tenant.now();
     let counts = tenant.history(move |store, scope| activity::activity(store, scope, period, now));
     Ok(reply::json(StatusCode::OK, &counts.await?))
 }
@@ -105,7 +106,8 @@ async fn get_overall_health(all: Scoped) -> ApiResult<Response> {
     responses((status = OK, description = "The backlogs", body = BacklogList)),
 )]
 async fn list_backlogs(tenant: Scoped) -> ApiResult<Response> {
-    let (scope, cache) = (&tenant.scope, tenant.backlogs());
+    let scope = &tenant.scope;
+    let cache = tenant.backlogs();
     let stored = tenant
         .delivery(|host| async move { Ok(cache.read(&*host).await?) })
         .await?;

@@ -90,12 +90,13 @@ impl Throttles {
             Some(failures) => *failures >= MAX_FAILED_LOGINS,
             None => counts.failed_logins.len() >= MAX_REMEMBERED,
         };
-        match is_blocked {
-            true => Err(ApiError::Throttled(
+        if is_blocked {
+            Err(ApiError::Throttled(
                 "too many requests with an invalid token have come from this address",
                 seconds,
-            )),
-            false => Ok(None),
+            ))
+        } else {
+            Ok(None)
         }
     }
 

@@ -158,7 +158,8 @@ impl PluginReplica {
             Ok(Err(_)) => Err("the thread panicked".into()),
             Err(error) => Err(error.to_string()),
         };
-        let (name, digest) = (task.name, task.version.map(|version| version.digest));
+        let name = task.name;
+        let digest = task.version.map(|version| version.digest);
         let is_retry = self.tried.remove(&name) == digest;
         self.tried
             .extend(digest.clone().map(|digest| (name.clone(), digest)));
@@ -198,10 +199,8 @@ impl PluginReplica {
             version: self.wanted.get(name).cloned(),
             started: now,
         };
-        let (copy, thread) = (
-            task.clone(),
-            std::thread::Builder::new().name("control-plugins".into()),
-        );
+        let copy = task.clone();
+        let thread = std::thread::Builder::new().name("control-plugins".into());
         self.running = Some((task, thread.spawn(move || copy.run())));
     }
 }

@@ -143,7 +143,8 @@ impl Replica {
     pub fn check(&mut self) -> bool {
         self.checked_at = Instant::now();
         self.metrics.checks.inc();
-        let (was_connected, mut changed) = (self.store.is_some(), BTreeSet::new());
+        let was_connected = self.store.is_some();
+        let mut changed = BTreeSet::new();
         let mut result = self.read_changes(&mut changed);
         if result.is_err() && was_connected {
             // Callers need not wait for the second try, which may take as long as a connection's timeout.
@@ -314,9 +315,10 @@ impl Replica {
                 if self.pending.remove(name) {
                     self.apply(name);
                 }
-                match self.unreadable.contains_key(name) {
-                    true => Some(false),
-                    false => (!self.deferred.contains_key(name)).then_some(true),
+                if self.unreadable.contains_key(name) {
+                    Some(false)
+                } else {
+                    (!self.deferred.contains_key(name)).then_some(true)
                 }
             }
             Awaited::Plugin(name) => {
@@ -347,7 +349,8 @@ impl Replica {
             let users = self.users.entry(plugin.to_owned()).or_default();
             users.insert(name.to_owned());
         }
-        let (deferred, replaced) = (self.deferred.remove(name), self.replaced.remove(name));
+        let deferred = self.deferred.remove(name);
+        let replaced = self.replaced.remove(name);
         let is_loading = |plugin: &str| self.plugins.is_loading(plugin);
         // A new or changed source may need the version that is being loaded.
         if document.plugins().any(is_loading) {

@@ -81,11 +81,12 @@ impl TenantDocument {
         for secret in document.all_secrets() {
             if let Secret::Value(text) = secret {
                 // The file may have a proxy's URL in place of a reference, and the URL may contain a password.
-                *secret = match text.contains('@') {
-                    true => Secret::stored("hidden".into()),
-                    false => Secret::Reference(SecretReference {
+                *secret = if text.contains('@') {
+                    Secret::stored("hidden".into())
+                } else {
+                    Secret::Reference(SecretReference {
                         reference: text.clone(),
-                    }),
+                    })
                 };
             }
         }
@@ -166,7 +167,8 @@ impl TenantDocument {
     }
 
     pub(crate) fn to_config(&self, name: &str) -> TenantConfig {
-        let (mut copy, mut secrets) = (self.clone(), Vec::new());
+        let mut copy = self.clone();
+        let mut secrets = Vec::new();
         for secret in copy.all_secrets() {
             let value = secret.id().and_then(|id| self.secrets.0.get(id));
             *secret = Secret::Value(if let Secret::Reference(named) = secret {

@@ -144,10 +144,8 @@ pub(crate) fn activity(
 impl Control {
     /// The history also has the results of objects that have since been deleted, which are left out.
     pub fn health(&self, store: &mut HistoryStore, scope: &TenantScope) -> ApiResult<Health> {
-        let (mut sources, mut destinations) = (
-            store.health(scope.only(), Endpoint::Source)?,
-            store.health(scope.only(), Endpoint::Destination)?,
-        );
+        let mut sources = store.health(scope.only(), Endpoint::Source)?;
+        let mut destinations = store.health(scope.only(), Endpoint::Destination)?;
         let listed = scope.listed_destinations();
         sources.retain(|source| scope.has_source(&source.name));
         destinations.retain(|destination| listed.contains(&destination.name));

@@ -414,7 +414,8 @@ pub(crate) fn timeline(
     scope: &TenantScope,
     delivery: &str,
 ) -> ApiResult<Timeline> {
-    let (within, visible) = (whole_scope(scope), scope.visible());
+    let within = whole_scope(scope);
+    let visible = scope.visible();
     let found = store.timelines(delivery, &within, 1)?.0.pop();
     let mut timeline = found.ok_or_else(|| ApiError::not_found("delivery"))?;
     if let Some(visible) = &visible {
@@ -464,10 +465,8 @@ pub(crate) fn rejections(
     let convert = |stored: &serde_json::Value| {
         let text = |pointer| Some(stored.pointer(pointer)?.as_str()?.to_owned());
         let status = stored["status"].as_u64().unwrap_or_default();
-        let (source, fields) = (
-            text("/source").unwrap_or_default(),
-            ["url", "encoding", "has_headers", "near", "odd_secret"],
-        );
+        let source = text("/source").unwrap_or_default();
+        let fields = ["url", "encoding", "has_headers", "near", "odd_secret"];
         let shown = fields
             .into_iter()
             .take(if scope.is_restricted() { 3 } else { 5 });

@@ -43,10 +43,8 @@ impl Control {
 
     /// Encrypts every tenant with the first key, except those that cannot be decrypted.
     pub fn reencrypt(&self, call: &Call) -> Result<Vec<KeyUsage>> {
-        let (settings, mut after) = (
-            self.host.settings(),
-            Some(String::new()).filter(|_| !call.is_dry_run),
-        );
+        let settings = self.host.settings();
+        let mut after = Some(String::new()).filter(|_| !call.is_dry_run);
         while let Some(name) = after {
             let mut rows = self.with_store(|store| {
                 store.tenants_with_other_keys(settings.keys.primary_id(), &name, BATCH)

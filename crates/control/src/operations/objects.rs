@@ -128,10 +128,8 @@ impl Control {
         let mut outcome = self.edit(call, tenant, |document| {
             let before: SourceSettings =
                 existing(call, document, name)?.ok_or_else(|| ApiError::not_found("source"))?;
-            let (mut source, audit) = (
-                before.clone(),
-                self.audit_object::<SourceSettings>(call, "rotate", tenant, name),
-            );
+            let mut source = before.clone();
+            let audit = self.audit_object::<SourceSettings>(call, "rotate", tenant, name);
             rotation.apply(&mut source, secret, &document.secrets, audit.at.0)?;
             replace(call, document, name, (Some(before), source), audit)
         })?;

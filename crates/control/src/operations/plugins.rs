@@ -155,10 +155,8 @@ impl Control {
                 uploaded_at: Timestamp(audit.at.0),
             })
         });
-        let (file, after) = (
-            version.as_ref().zip(content),
-            version.as_ref().map(|version| &version.digest),
-        );
+        let file = version.as_ref().zip(content);
+        let after = version.as_ref().map(|version| &version.digest);
         if !call.is_dry_run
             && after != before.as_ref()
             && !self.with_store(|store| store.put_plugin(name, file, before.as_deref(), &audit))?
@@ -180,7 +178,8 @@ impl Control {
         plugins: &[&str],
         staged: &StagedPlugin<'_>,
     ) -> ApiResult<Vec<Finding>> {
-        let (settings, mut broken) = (self.host.settings(), Vec::new());
+        let settings = self.host.settings();
+        let mut broken = Vec::new();
         for row in self.with_store(|store| store.changes(0))?.1 {
             let mut document = row.decrypt(&settings.keys).unwrap_or_default();
             document.sources.retain(|_, source| {

@@ -168,7 +168,8 @@ impl TenantReplays<'_> {
     }
 
     fn gaps(&mut self, filter: &Filter) -> ApiResult<Vec<Gap>> {
-        let (from, to) = (filter.since.unwrap_or(0), filter.until.unwrap_or(u64::MAX));
+        let from = filter.since.unwrap_or(0);
+        let to = filter.until.unwrap_or(u64::MAX);
         Ok(gaps(&self.store.gaps(from, to)?))
     }
 
@@ -231,8 +232,11 @@ impl TenantReplays<'_> {
     }
 
     pub fn preview(&mut self, request: &ReplayRequest) -> ApiResult<ReplayPreview> {
-        let (filter, started) = (request.selection(), Instant::now());
-        let (mut events, mut with_body, mut after) = (0, 0, None);
+        let filter = request.selection();
+        let started = Instant::now();
+        let mut events = 0;
+        let mut with_body = 0;
+        let mut after = None;
         loop {
             let page = self
                 .store
@@ -282,7 +286,8 @@ impl TenantReplays<'_> {
     }
 
     pub fn get(&mut self, id: u64) -> ApiResult<Replay> {
-        let (job, visible) = (self.find(id)?, self.scope.visible());
+        let job = self.find(id)?;
+        let visible = self.scope.visible();
         let failures = self.store.replay_failures(id, MAX_FAILURES)?.into_iter();
         let failures = failures.map(|failure| ReplayFailure {
             destination: failure.destination,

@@ -28,9 +28,10 @@ pub(crate) struct TenantScope {
 
 impl Control {
     pub fn scope(&self, actor: Actor, tenant: String) -> ApiResult<TenantScope> {
-        let (document, managed_by) = match tenant.is_empty() && actor.role != Role::Tenant {
-            true => (TenantDocument::default(), ManagedBy::File),
-            false => self.document(&tenant)?,
+        let (document, managed_by) = if tenant.is_empty() && actor.role != Role::Tenant {
+            (TenantDocument::default(), ManagedBy::File)
+        } else {
+            self.document(&tenant)?
         };
         let settings = self.host.settings();
         let names = document

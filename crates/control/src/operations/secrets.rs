@@ -36,7 +36,8 @@ pub(super) fn store<T: TenantObject>(
 ) -> ApiResult<()> {
     let mut before = before.cloned().unwrap_or_default();
     let is_moved = before.addresses() != object.addresses();
-    let (known, mut fields) = (before.secret_fields(), object.secret_fields());
+    let known = before.secret_fields();
+    let mut fields = object.secret_fields();
     if let Some(same) = fields
         .chunk_by(|a, b| a.0 == b.0)
         .find(|same| same.len() > MAX_VALUES)

@@ -174,12 +174,13 @@ impl Control {
     }
 
     fn check_enabled(&self, tenant: &str) -> ApiResult<()> {
-        match self.get_tenant(tenant)?.value.state.is_enabled() {
-            true => Ok(()),
-            false => Err(ApiError::forbidden(
+        if self.get_tenant(tenant)?.value.state.is_enabled() {
+            Ok(())
+        } else {
+            Err(ApiError::forbidden(
                 "",
                 "the tenant is disabled or no longer exists",
-            )),
+            ))
         }
     }
 

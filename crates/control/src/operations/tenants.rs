@@ -199,7 +199,8 @@ impl Control {
     ) -> ApiResult<Outcome<T>> {
         self.update(call, name, |row| {
             let before = self.decrypt(row)?;
-            let (mut document, size) = (before.clone(), row.document.len());
+            let mut document = before.clone();
+            let size = row.document.len();
             let Edit { mut outcome, audit, checked } = change(&mut document)?;
             document.prune_secrets(audit.at.0);
             row.updated_at = audit.at.0;
@@ -227,7 +228,8 @@ impl Control {
         checked: &KeyPath,
     ) -> ApiResult<Vec<Finding>> {
         let prefix = [KeyPath::new(&["tenants", name]).keys(), checked.keys()].concat();
-        let (mut errors, mut warnings) = (Vec::new(), Vec::new());
+        let mut errors = Vec::new();
+        let mut warnings = Vec::new();
         for mut problem in self.host.validate(&document.to_config(name)).problems {
             problem.escalate();
             let Some(field) = problem.path.keys().strip_prefix(&prefix[..]) else {
@@ -240,9 +242,10 @@ impl Control {
                 Severity::Note => {}
             }
         }
-        match errors.is_empty() {
-            true => Ok(warnings),
-            false => Err(ApiError::Rejected(StatusCode::UNPROCESSABLE_ENTITY, errors)),
+        if errors.is_empty() {
+            Ok(warnings)
+        } else {
+            Err(ApiError::Rejected(StatusCode::UNPROCESSABLE_ENTITY, errors))
         }
     }
 
@@ -253,7 +256,8 @@ impl Control {
         settings: &TenantSettings,
     ) -> ApiResult<Outcome<Tenant>> {
         self.update(call, name, |row| {
-            let (before, is_new) = (row.state, row.state.is_deleted());
+            let before = row.state;
+            let is_new = row.state.is_deleted();
             if is_new && self.holds_name(row) {
                 let what = "a deleted tenant had this name, which stays reserved while its events may be remembered";
                 return Err(ApiError::conflict(format!("{what}\nhint: choose another name, or wait until its `reserved_until`")));

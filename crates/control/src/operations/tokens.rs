@@ -119,7 +119,8 @@ impl Control {
                 _ => return Err(ApiError::invalid("tenant", "there is no such tenant")),
             }
         }
-        let (id, now) = (random_hex::<8>()?, self.clock.wall_ms());
+        let id = random_hex::<8>()?;
+        let now = self.clock.wall_ms();
         let warning = expires_in.as_deref().and_then(unit_warning);
         let warnings = Vec::from_iter(time::warning("expires_in", warning));
         let expires_at = expires_in

@@ -85,9 +85,10 @@ impl ControlStore {
                 None => break,
             }
         }
-        match digest_of(&content) == digest {
-            true => Ok(content),
-            false => Err(ControlError::DamagedPlugin(digest.to_owned())),
+        if digest_of(&content) == digest {
+            Ok(content)
+        } else {
+            Err(ControlError::DamagedPlugin(digest.to_owned()))
         }
     }
 

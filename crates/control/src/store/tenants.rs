@@ -211,7 +211,8 @@ impl ControlStore {
     /// Returns their number. Creating or deleting a tenant revokes all tokens and sessions for its name.
     pub(crate) fn put_tenants(&self, rows: &[TenantRow], audit: &AuditRecord) -> Result<usize> {
         self.database.write(|| {
-            let (mut head, mut written) = (self.head()?.0, 0);
+            let mut head = self.head()?.0;
+            let mut written = 0;
             for row in rows {
                 let before = self
                     .select_tenants(" FROM {tenants} t WHERE name = $1", &row![&*row.name])?

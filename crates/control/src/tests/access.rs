@@ -77,16 +77,15 @@ const RULES: &str = "
 fn every_route_admits_exactly_the_tokens_of_its_rule() {
     let site = Site::sqlite();
     let process = site.start();
-    let (owner, other) = (process.tenant("acme"), process.tenant("other"));
+    let owner = process.tenant("acme");
+    let other = process.tenant("other");
     let viewer = process.token(&json!({ "name": "v", "role": "viewer" }));
     let admin = process.token(&json!({ "name": "a", "role": "admin" }));
     for kind in ["sources", "destinations", "routes"] {
         process.admin(&format!("PUT tenants/acme/{kind}/x"), &json!({}), 201);
     }
-    let (id, delivery) = (
-        column(&process.get("tokens"), "id")[0].to_owned(),
-        site.create_history(),
-    );
+    let id = column(&process.get("tokens"), "id")[0].to_owned();
+    let delivery = site.create_history();
     let replay = json!({ "filter": {}, "to": "x" });
     process.expect(&owner, "POST tenants/acme/replays", &replay, 201);
     process.admin("PUT plugins/x", &json!(1), 201);
@@ -106,10 +105,8 @@ fn every_route_admits_exactly_the_tokens_of_its_rule() {
             let allowed = rules
                 .remove(&route)
                 .unwrap_or_else(|| panic!("`{route}` has no rule"));
-            let (method, mut target) = (
-                method.to_uppercase(),
-                route.split_once(' ').unwrap().1.to_owned(),
-            );
+            let method = method.to_uppercase();
+            let mut target = route.split_once(' ').unwrap().1.to_owned();
             for (name, value) in [
                 ("{tenant}", "acme"),
                 ("{name}", "x"),
@@ -318,7 +315,8 @@ fn a_tenant_token_neither_sees_nor_changes_the_settings_of_an_admin() {
 fn a_tenant_has_a_limited_number_and_size_of_objects_and_requests() {
     let site = Site::sqlite();
     let process = site.start();
-    let (token, other) = (process.tenant("acme"), process.tenant("other"));
+    let token = process.tenant("acme");
+    let other = process.tenant("other");
     for n in 0..100 {
         process.expect(
             &token,
@@ -361,7 +359,8 @@ fn a_tenant_has_a_limited_number_and_size_of_objects_and_requests() {
 fn the_cursor_of_the_parked_keys_hides_its_key_and_belongs_to_one_tenant() {
     let site = Site::sqlite();
     let process = site.start();
-    let (token, other) = (process.tenant("acme"), process.tenant("other"));
+    let token = process.tenant("acme");
+    let other = process.tenant("other");
     let page = process.expect(
         &token,
         "GET tenants/acme/parked?source=endless",

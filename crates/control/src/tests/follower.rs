@@ -87,7 +87,8 @@ fn a_process_starts_from_its_snapshot_and_catches_up() {
 
     site.is_down.store(true, SeqCst);
     std::fs::write(site.directory.path().join("damaged"), "not a database").unwrap();
-    let (restarted, without) = (site.start(), site.start_with("damaged", &[KEY]));
+    let restarted = site.start();
+    let without = site.start_with("damaged", &[KEY]);
     assert_eq!(restarted.applied("acme").unwrap().secrets, ["old"]);
     assert!(without.applied("acme").is_none() && !without.refresh("acme"));
     assert_eq!(restarted.metrics.unreachable.get(), 1);

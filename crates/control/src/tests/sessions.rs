@@ -242,8 +242,10 @@ fn neither_open_pages_nor_an_ended_session_use_up_the_requests_of_a_tenants_toke
 fn the_lookups_of_one_tenants_credentials_do_not_delay_other_requests() {
     let site = Site::postgres();
     let process = Arc::new(site.start());
-    let (token, other) = (process.tenant("acme"), process.tenant("other"));
-    let (session, other) = (process.portal(&token), process.sign_in(&other));
+    let token = process.tenant("acme");
+    let other = process.tenant("other");
+    let session = process.portal(&token);
+    let other = process.sign_in(&other);
     let other = process.visitor(&other).unwrap();
 
     // The lookups wait for this lock, and would take all connections.
@@ -251,7 +253,9 @@ fn the_lookups_of_one_tenants_credentials_do_not_delay_other_requests() {
     store.execute("BEGIN");
     store.execute("LOCK TABLE {tokens}, {sessions}");
     let flood = (0..16).map(|number| {
-        let (shared, token, session) = (Arc::clone(&process), token.clone(), session.clone());
+        let shared = Arc::clone(&process);
+        let token = token.clone();
+        let session = session.clone();
         process.runtime.spawn(async move {
             if number % 2 == 0 {
                 return shared.api.sign_in().session_actor(&session).await.is_ok();

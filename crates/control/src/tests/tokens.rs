@@ -74,7 +74,8 @@ fn an_invalid_token_request_names_its_field() {
 fn failed_logins_are_limited_without_locking_out_tokens_in_use() {
     let site = Site::sqlite();
     let process = site.start();
-    let (used, unused) = (process.tenant("acme"), process.tenant("other"));
+    let used = process.tenant("acme");
+    let unused = process.tenant("other");
     let status = |token: &str| process.send(token, "GET whoami", &[], "").status;
     assert_eq!(status(&used), 200);
     for n in 0..20 {

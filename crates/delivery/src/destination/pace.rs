@@ -181,7 +181,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn replay_jobs_use_at_most_half_of_the_places() {
-        let (pace, breaker) = (Pace::new(4, 0), Breaker::new(Limits::default()));
+        let pace = Pace::new(4, 0);
+        let breaker = Breaker::new(Limits::default());
         let _held = (pace.spare_turn().await, pace.spare_turn().await);
         assert!(
             timeout(Duration::from_secs(9), pace.spare_turn())
@@ -193,12 +194,11 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_free_place_goes_to_a_live_event_even_if_a_replay_job_has_waited_longer() {
-        let (pace, breaker) = (Pace::new(1, 0), Breaker::new(Limits::default()));
+        let pace = Pace::new(1, 0);
+        let breaker = Breaker::new(Limits::default());
         let first = pace.turn(&breaker, live(&breaker)).await;
-        let (mut replay, mut second) = (
-            pin!(pace.spare_turn()),
-            pin!(pace.turn(&breaker, live(&breaker))),
-        );
+        let mut replay = pin!(pace.spare_turn());
+        let mut second = pin!(pace.turn(&breaker, live(&breaker)));
         assert!((&mut replay).now_or_never().is_none() && (&mut second).now_or_never().is_none());
         drop(first);
         assert!(timeout(Duration::from_secs(9), &mut replay).await.is_err());
@@ -208,11 +208,9 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn replay_jobs_get_only_the_part_of_the_rate_that_live_events_leave() {
-        let (pace, breaker, began) = (
-            Pace::new(8, 1),
-            Breaker::new(Limits::default()),
-            Instant::now(),
-        );
+        let pace = Pace::new(8, 1);
+        let breaker = Breaker::new(Limits::default());
+        let began = Instant::now();
         let event = async || {
             pace.turn(&breaker, live(&breaker)).await;
             began.elapsed().as_secs()

@@ -162,9 +162,10 @@ impl Command {
                 report.next = report.keys.last().map(|row| row.key.clone());
                 break;
             }
-            match self.spares(&row) {
-                true => report.spared.push(row),
-                false => report.keys.push(row),
+            if self.spares(&row) {
+                report.spared.push(row)
+            } else {
+                report.keys.push(row)
             }
         }
         // Reads that are no longer polled would keep their connections.
@@ -189,7 +190,8 @@ impl Command {
         group: String,
         key: Key,
     ) -> Result<Option<Row>, ParkingError> {
-        let (which, is_replay) = (&self.which, self.what == CommandKind::Replay);
+        let which = &self.which;
+        let is_replay = self.what == CommandKind::Replay;
         let is_stopped = self.what == CommandKind::Stop && key.state == KeyState::Parked;
         if is_stopped || !(is_replay || which.has_time(key.since)) {
             return Ok(None);
@@ -201,11 +203,12 @@ impl Command {
             return Ok(None);
         };
         let mut row = Row::new(&key, &first);
-        let is_sought = |event: &Event| match is_replay {
-            true => {
+        let is_sought = |event: &Event| {
+            if is_replay {
                 which.has_kind(event) && which.has_time(event.received_at().unwrap_or(key.since))
+            } else {
+                self.id.as_deref().is_none_or(|id| id == event.id())
             }
-            false => self.id.as_deref().is_none_or(|id| id == event.id()),
         };
         let sought = match is_sought(&first.event) {
             true => Some(first),
@@ -253,7 +256,8 @@ impl Command {
         related: &RelatedStores,
         now: u64,
     ) -> Result<(), ParkingError> {
-        let (mut change, mut removals) = (Change::new(self, now), Removals::new(self, related));
+        let mut change = Change::new(self, now);
+        let mut removals = Removals::new(self, related);
         for row in rows {
             if plans.iter().any(|plan| plan.is_for(row)) {
                 continue;

@@ -66,11 +66,10 @@ pub enum ParkingError {
 pub const THROTTLED: &str = "DynamoDB is throttling requests";
 
 fn table_hint(reason: &str) -> &'static str {
-    match reason.starts_with(THROTTLED) {
-        true => {
-            "raise the table's capacity, its maximum on-demand throughput, or the account's quota"
-        }
-        false => "check `parking.table`, the region, and that this worker may use it",
+    if reason.starts_with(THROTTLED) {
+        "raise the table's capacity, its maximum on-demand throughput, or the account's quota"
+    } else {
+        "check `parking.table`, the region, and that this worker may use it"
     }
 }
 

@@ -146,10 +146,8 @@ impl KeptBodies {
     }
 
     async fn delete_orphans(&self) -> Result<(), KeepError> {
-        let (mut by_group, cutoff) = (
-            BTreeMap::<_, BTreeSet<_>>::new(),
-            wall_ms().saturating_sub(milliseconds(GRACE)),
-        );
+        let mut by_group = BTreeMap::<_, BTreeSet<_>>::new();
+        let cutoff = wall_ms().saturating_sub(milliseconds(GRACE));
         for id in self.ids().await?.unwrap_or_default() {
             for object in self.payloads.list(&format!("{KEPT}{id}/")).await? {
                 let name = object.key.trim_start_matches(KEPT);

@@ -34,7 +34,8 @@ impl<'a, P: Parking> ParkedView<'a, P> {
     }
 
     fn scoped(&self) -> Option<ParkedKeys<'_>> {
-        let (store, scope) = (&*self.backlog.as_ref()?.0, self.scope);
+        let store = &*self.backlog.as_ref()?.0;
+        let scope = self.scope;
         Some(ParkedKeys { store, scope })
     }
 
@@ -55,7 +56,8 @@ impl<'a, P: Parking> ParkedView<'a, P> {
             return keys.parts(after, limit).await;
         }
         let parts = |(group, key)| {
-            let (for_all, records) = (Some(key), Vec::new());
+            let for_all = Some(key);
+            let records = Vec::new();
             (group, ParkedParts { for_all, records })
         };
         Ok(self
@@ -112,7 +114,8 @@ impl<'a, P: Parking> ParkedView<'a, P> {
         &self,
         see: impl Fn(String, ParkedParts) -> F,
     ) -> Result<ParkedTotals, ParkingError> {
-        let (mut totals, mut after) = (ParkedTotals::default(), None::<String>);
+        let mut totals = ParkedTotals::default();
+        let mut after = None::<String>;
         loop {
             let page = self.parts(after.as_deref(), KEYS_PAGE).await?;
             after = page.get(KEYS_PAGE - 1).map(|(group, _)| group.clone());

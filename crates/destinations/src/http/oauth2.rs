@@ -75,11 +75,9 @@ impl OAuth2Settings {
             .header(CONTENT_TYPE, "application/x-www-form-urlencoded")
             .header(ACCEPT, "application/json")
             .header(USER_AGENT, AGENT);
-        let (id, secret, scope) = (
-            self.client_id.as_bytes(),
-            &self.client_secret[..],
-            self.scopes.join(" "),
-        );
+        let id = self.client_id.as_bytes();
+        let secret = &self.client_secret[..];
+        let scope = self.scopes.join(" ");
         let mut form = vec![("grant_type", &b"client_credentials"[..])];
         form.extend((!scope.is_empty()).then_some(("scope", scope.as_bytes())));
         form.extend(
@@ -292,7 +290,8 @@ mod tests {
         };
         tokio::spawn(async move {
             for n in 1..=2 {
-                let (mut stream, mut request) = (listener.accept().await?.0, Vec::new());
+                let mut stream = listener.accept().await?.0;
+                let mut request = Vec::new();
                 while !request.ends_with(b"client_credentials") {
                     request.push(stream.read_u8().await?);
                 }

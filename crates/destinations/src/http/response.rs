@@ -32,7 +32,8 @@ pub(super) async fn judge(
     capture: &mut ResponseCapture,
 ) -> Result<StatusCode, FailedAttempt> {
     let (head, body) = answer.into_parts();
-    let (status, said) = (head.status, read(body).await);
+    let status = head.status;
+    let said = read(body).await;
     capture.status = Some(status);
     if capture.wants_body && !said.is_empty() {
         capture.body = redact(String::from_utf8_lossy(&said).into_owned());

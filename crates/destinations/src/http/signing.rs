@@ -34,7 +34,8 @@ impl Secret {
             ),
             None => (text.to_vec(), decode_leniently(text)),
         };
-        let (first, second) = (Zeroizing::new(first), second.map(Zeroizing::new));
+        let first = Zeroizing::new(first);
+        let second = second.map(Zeroizing::new);
         if first.len() < 16 {
             return Err(HttpError::Short(first.len()));
         }
@@ -71,7 +72,8 @@ pub(super) fn sign(
     }
     let id = event.idempotency_key();
     let at = now.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-    let (prefix, mut signatures) = (format!("{id}.{at}."), String::new());
+    let prefix = format!("{id}.{at}.");
+    let mut signatures = String::new();
     for key in secrets.iter().flat_map(|secret| &secret.0) {
         let mut context = hmac::Context::with_key(key);
         context.update(prefix.as_bytes());

@@ -89,10 +89,13 @@ impl StatusRules {
     pub(super) fn without_response(&self, cause: FailureCause, reason: String) -> FailedAttempt {
         let (failure, counting) = match cause {
             // The request may have arrived, and the event may be the reason why no response did.
-            FailureCause::Timeout | FailureCause::Closed => match self.limits_server_errors {
-                true => (Failure::transient(reason), Counting::Always),
-                false => (Failure::transient(reason), Counting::WhileOthersSucceed),
-            },
+            FailureCause::Timeout | FailureCause::Closed => {
+                if self.limits_server_errors {
+                    (Failure::transient(reason), Counting::Always)
+                } else {
+                    (Failure::transient(reason), Counting::WhileOthersSucceed)
+                }
+            }
             _ => (Failure::unavailable(reason), Counting::Never),
         };
         FailedAttempt::http(failure, counting, cause)

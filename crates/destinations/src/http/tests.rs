@@ -65,7 +65,8 @@ fn settings(url: Uri) -> HttpSettings {
 async fn scripted(head: &str, piece: &str, times: usize) -> Http {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}/", listener.local_addr().unwrap());
-    let (head, piece) = (format!("HTTP/1.1 {head}\r\n\r\n"), piece.to_owned());
+    let head = format!("HTTP/1.1 {head}\r\n\r\n");
+    let piece = piece.to_owned();
     tokio::spawn(async move {
         let (mut stream, _) = listener.accept().await?;
         drop(listener);

@@ -26,7 +26,8 @@ async fn merge<'a>(
     lines: &[String],
     limit: Duration,
 ) -> Result<Session<'a>, Failure> {
-    let (session, table) = (Session::begin(database).await?, &statements.table);
+    let session = Session::begin(database).await?;
+    let table = &statements.table;
     for row in session.rows_within(limit, LOCK, &[table]).await? {
         if !row.try_get::<_, bool>(0)? {
             return Err(Failure::unavailable(

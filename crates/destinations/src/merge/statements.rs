@@ -180,11 +180,10 @@ impl Statements {
         let values = fields
             .map(|field| format!("{} AS {}", dialect.value(field), field.0))
             .join(",\n            ");
-        let (effect, seen_at) = (dialect.value(fields[0]), dialect.value(seen_at));
-        let (names, from) = (
-            each(&|(name, _)| name.into(), ", "),
-            each(&|(name, _)| format!("s.{name}"), ", "),
-        );
+        let effect = dialect.value(fields[0]);
+        let seen_at = dialect.value(seen_at);
+        let names = each(&|(name, _)| name.into(), ", ");
+        let from = each(&|(name, _)| format!("s.{name}"), ", ");
         let repeat = dialect.repeat();
         let merge = format!(
             "MERGE INTO {table} AS t

@@ -33,10 +33,8 @@ impl Warehouse {
                 (MergeTarget::Postgres(database.clone()), Dialect::Postgres)
             }
             Self::DuckDb(directory) => {
-                let (program, file) = (
-                    duckdb::program().unwrap(),
-                    directory.path().join("it's a.duckdb"),
-                );
+                let program = duckdb::program().unwrap();
+                let file = directory.path().join("it's a.duckdb");
                 (
                     MergeTarget::DuckDb(DuckDb { program, file }),
                     Dialect::DuckDb,

@@ -101,7 +101,8 @@ impl BatchedInbox {
         parameters.push((&self.destination, Type::TEXT));
 
         let database = &self.database;
-        let (statement, connection) = (database.sql(INSERT), database.connection().await);
+        let statement = database.sql(INSERT);
+        let connection = database.connection().await;
         let connection = connection.map_err(FailedAttempt::unreachable)?;
         let inserted = within(
             self.timeout,

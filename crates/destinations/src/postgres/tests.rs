@@ -207,11 +207,10 @@ async fn a_failure_to_connect_uses_up_no_attempts_while_the_circuit_is_closed() 
         call: Postgres::new(inbox(DatabaseSettings::from_url(&url).unwrap())),
         breaker: Breaker::new(breaker::Limits::default()),
     };
-    let (message, backoff) = (sample("ann", "e1", 1).whole(), Backoff::default());
-    let (event, mut retries) = (
-        Event::read(&message).unwrap(),
-        Retries::new(&destination.breaker, false),
-    );
+    let message = sample("ann", "e1", 1).whole();
+    let backoff = Backoff::default();
+    let event = Event::read(&message).unwrap();
+    let mut retries = Retries::new(&destination.breaker, false);
     for _ in 0..=backoff.attempts {
         let failed = destination.call.try_deliver(&event).await.unwrap_err();
         let next = retries.record(&failed, &destination, &backoff);
@@ -225,7 +224,8 @@ const TRANSACTIONS: &str =
 /// Delivers the events concurrently, and returns for each whether it was a repeat.
 async fn deliver_all(to: &Postgres, events: &[Event]) -> Vec<Result<bool, Failure>> {
     let one = async |event: &Event| {
-        let (message, mut response) = (event.whole(), ResponseCapture::default());
+        let message = event.whole();
+        let mut response = ResponseCapture::default();
         let event = Event::read(&message).unwrap();
         let result = to.try_deliver_capturing(&event, &mut response).await;
         result
@@ -242,7 +242,8 @@ fn events(ids: &str) -> Vec<Event> {
 #[tokio::test]
 async fn concurrent_events_share_a_transaction_and_get_the_same_rows_as_alone() {
     let (sql, database) = migrated().await;
-    let (to, mut events) = (Postgres::new(inbox(database)), events("a b NULL b"));
+    let to = Postgres::new(inbox(database));
+    let mut events = events("a b NULL b");
     events[2].message.group_id = "{'\",\\}".into();
     for name in ["ce-subject", "content-type", "traceparent"] {
         events[2]

@@ -37,13 +37,10 @@ fn wallet(database: DatabaseSettings, seconds: u64) -> Destination<impl Deliver>
 }
 
 async fn attempt(to: &Destination<impl Deliver>, id: &str) -> Result<(), Failure> {
-    let (whole, turn) = (
-        sample("a", id, 1).whole(),
-        to.turn(
-            hookgate_delivery::retries::Retries::new(&to.breaker, false).probe_order("acme", "a"),
-        )
-        .await,
-    );
+    let whole = sample("a", id, 1).whole();
+    let turn = to
+        .turn(hookgate_delivery::retries::Retries::new(&to.breaker, false).probe_order("acme", "a"))
+        .await;
     let outcome = to
         .attempt(
             &Event::read(&whole).unwrap(),
@@ -107,7 +104,8 @@ async fn a_handler_that_ends_badly_leaves_nothing_and_spoils_no_connection() {
 async fn a_worker_that_is_frozen_in_its_transaction_loses_its_locks() {
     let (sql, database) = migrated().await;
     sql.ask("CREATE TABLE wallet AS SELECT 0 balance").await;
-    let (frozen, other) = (wallet(database.clone(), 3), wallet(database, 30));
+    let frozen = wallet(database.clone(), 3);
+    let other = wallet(database, 30);
     let mut hanging = Box::pin(attempt(&frozen, "hangs"));
     let has_written = "SELECT count(*) FROM pg_stat_activity
         WHERE datname = current_database() AND state = 'idle in transaction' AND backend_xid IS NOT NULL

@@ -66,7 +66,8 @@ async fn delete(embedded: &Embedded, taken: &ReceivedMessage) -> Result<(), Hand
 
 #[tokio::test]
 async fn what_is_in_flight_stays_so_over_a_restart_and_its_handle_deletes_it() {
-    let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
+    let directory = tempfile::tempdir().unwrap();
+    let clock = ManualClock::at(NOON);
     let embedded = open(directory.path(), &clock);
     for key in ["a1", "a2"] {
         send(&embedded, key, "a").await;
@@ -101,7 +102,8 @@ async fn what_is_in_flight_stays_so_over_a_restart_and_its_handle_deletes_it() {
 
 #[tokio::test]
 async fn a_receive_waits_for_a_message_and_for_one_that_comes_back() {
-    let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
+    let directory = tempfile::tempdir().unwrap();
+    let clock = ManualClock::at(NOON);
     let embedded = open(directory.path(), &clock);
     let asked = asking(Duration::from_secs(20));
     let (taken, ()) = tokio::join!(
@@ -124,7 +126,8 @@ async fn a_receive_waits_for_a_message_and_for_one_that_comes_back() {
 
 #[tokio::test]
 async fn a_crash_loop_ends_in_the_dead_letters_and_a_move_brings_them_back() {
-    let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
+    let directory = tempfile::tempdir().unwrap();
+    let clock = ManualClock::at(NOON);
     let embedded = open(directory.path(), &clock);
     for key in ["a1", "a2"] {
         send(&embedded, key, "a").await;
@@ -169,7 +172,8 @@ async fn a_crash_loop_ends_in_the_dead_letters_and_a_move_brings_them_back() {
 
 #[tokio::test]
 async fn what_nobody_took_is_gone_with_its_retention_and_counts_no_more() {
-    let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
+    let directory = tempfile::tempdir().unwrap();
+    let clock = ManualClock::at(NOON);
     let embedded = open(directory.path(), &clock);
     assert!(receive(&embedded, QueueId::Events).await.is_empty());
     send(&embedded, "old", "a").await;
@@ -185,7 +189,8 @@ async fn what_nobody_took_is_gone_with_its_retention_and_counts_no_more() {
 /// consumers have had a chance to receive it.
 #[tokio::test]
 async fn what_nobody_could_take_is_not_deleted_for_its_age() {
-    let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
+    let directory = tempfile::tempdir().unwrap();
+    let clock = ManualClock::at(NOON);
     let kept = QueuePolicy::default().retention;
     let shared: SharedClock = Arc::<ManualClock>::clone(&clock);
     let policy = QueuePolicy {
@@ -236,7 +241,8 @@ async fn what_nobody_could_take_is_not_deleted_for_its_age() {
 
 #[tokio::test]
 async fn limits_from_the_start_need_no_consumer_and_spare_what_was_there() {
-    let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
+    let directory = tempfile::tempdir().unwrap();
+    let clock = ManualClock::at(NOON);
     send(&open(directory.path(), &clock), "old", "a").await;
     let policy = QueuePolicy {
         is_consumed: false,
@@ -261,7 +267,8 @@ async fn limits_from_the_start_need_no_consumer_and_spare_what_was_there() {
 
 #[tokio::test]
 async fn a_purge_takes_all_that_was_there() {
-    let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
+    let directory = tempfile::tempdir().unwrap();
+    let clock = ManualClock::at(NOON);
     let embedded = open(directory.path(), &clock);
     for n in 0..5 {
         send(&embedded, &format!("k{n}"), &format!("g{n}")).await;
@@ -281,7 +288,8 @@ async fn a_purge_takes_all_that_was_there() {
 
 #[tokio::test]
 async fn a_cancelled_move_moves_nothing_more() {
-    let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
+    let directory = tempfile::tempdir().unwrap();
+    let clock = ManualClock::at(NOON);
     let embedded = open(directory.path(), &clock);
     send(&embedded, "a1", "a").await;
     while !receive(&embedded, QueueId::Events).await.is_empty() {
@@ -296,7 +304,8 @@ async fn a_cancelled_move_moves_nothing_more() {
 
 #[tokio::test]
 async fn receipts_of_deleted_and_purged_messages_end_with_their_visibility() {
-    let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
+    let directory = tempfile::tempdir().unwrap();
+    let clock = ManualClock::at(NOON);
     let mut embedded = open(directory.path(), &clock);
     for round in ["restarted", "running"] {
         for key in ["deleted", "purged"] {
@@ -333,7 +342,8 @@ async fn retained(embedded: &Embedded, queue: QueueId) -> u64 {
 
 #[tokio::test]
 async fn retention_sums_the_running_time_across_restarts_and_ignores_downtime() {
-    let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
+    let directory = tempfile::tempdir().unwrap();
+    let clock = ManualClock::at(NOON);
     let kept = QueuePolicy::default().retention;
     let mut embedded = limited_with_one_message(directory.path(), &clock).await;
     for (quarter, expected) in [1, 2, 2, 1, 0].into_iter().enumerate() {
@@ -354,10 +364,12 @@ async fn retention_sums_the_running_time_across_restarts_and_ignores_downtime() 
 
 #[tokio::test]
 async fn the_running_time_of_an_idle_gateway_survives_a_kill() {
-    let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
+    let directory = tempfile::tempdir().unwrap();
+    let clock = ManualClock::at(NOON);
     let embedded = limited_with_one_message(directory.path(), &clock).await;
     clock.advance(QueuePolicy::default().retention.saturating_sub(HOUR));
-    let (ask, (result, done)) = (WriteOperation::Tidy, tokio::sync::oneshot::channel());
+    let ask = WriteOperation::Tidy;
+    let (result, done) = tokio::sync::oneshot::channel();
     let request = crate::WriteRequest { ask, result };
     assert!(embedded.writer.send(request).await.is_ok());
     // The writer drops the request when it takes it. It then saves the clock before it takes another request, which
@@ -380,7 +392,8 @@ async fn the_running_time_of_an_idle_gateway_survives_a_kill() {
 
 #[tokio::test]
 async fn retention_must_pass_on_the_wall_clock_and_in_running_time() {
-    let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
+    let directory = tempfile::tempdir().unwrap();
+    let clock = ManualClock::at(NOON);
     let kept = QueuePolicy::default().retention;
     let embedded = limited_with_one_message(directory.path(), &clock).await;
     clock.set_wall(NOON + millis(2 * kept));
@@ -394,7 +407,8 @@ async fn retention_must_pass_on_the_wall_clock_and_in_running_time() {
 
 #[tokio::test]
 async fn a_run_without_limits_does_not_count_toward_retention() {
-    let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
+    let directory = tempfile::tempdir().unwrap();
+    let clock = ManualClock::at(NOON);
     drop(limited_with_one_message(directory.path(), &clock).await);
     let policy = QueuePolicy {
         is_consumed: false,
@@ -413,7 +427,8 @@ async fn a_run_without_limits_does_not_count_toward_retention() {
 
 #[tokio::test]
 async fn the_running_time_of_a_dead_letter_counts_from_its_move() {
-    let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
+    let directory = tempfile::tempdir().unwrap();
+    let clock = ManualClock::at(NOON);
     let kept = QueuePolicy::default().kept(QueueId::Dead);
     let embedded = limited_with_one_message(directory.path(), &clock).await;
     while !receive(&embedded, QueueId::Events).await.is_empty() {

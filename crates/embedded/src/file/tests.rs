@@ -63,7 +63,8 @@ async fn send(embedded: &Embedded) -> SendResult {
 #[tokio::test]
 #[ignore = "writes the fixture of a new format version"]
 async fn record_the_fixture_of_a_new_format() {
-    let (directory, clock) = (Path::new(FIXTURE), ManualClock::at(NOON));
+    let directory = Path::new(FIXTURE);
+    let clock = ManualClock::at(NOON);
     assert!(!directory.exists(), "a fixture is never regenerated");
     let embedded = open(directory, &clock);
     for key in ["dead", "deleted"] {
@@ -99,7 +100,8 @@ async fn record_the_fixture_of_a_new_format() {
 
 #[tokio::test]
 async fn the_fixture_has_its_claims_messages_and_receive_states() {
-    let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON + 30_000));
+    let directory = tempfile::tempdir().unwrap();
+    let clock = ManualClock::at(NOON + 30_000);
     fs::create_dir(directory.path().join(LOG)).unwrap();
     for name in stored_files(Path::new(FIXTURE)).unwrap() {
         fs::copy(Path::new(FIXTURE).join(&name), directory.path().join(&name)).unwrap();

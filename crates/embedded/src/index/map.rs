@@ -112,11 +112,9 @@ mod tests {
 
     #[test]
     fn it_behaves_like_a_btree_map() {
-        let (mut random, mut map, mut model) = (
-            fastrand::Rng::with_seed(1),
-            SequenceMap::default(),
-            BTreeMap::new(),
-        );
+        let mut random = fastrand::Rng::with_seed(1);
+        let mut map = SequenceMap::default();
+        let mut model = BTreeMap::new();
         for step in 0..6_000 {
             let key = random.u64(..200);
             if random.u64(..4_000) > step {

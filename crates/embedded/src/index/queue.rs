@@ -98,9 +98,10 @@ impl QueueIndex {
             .segment_bytes
             .entry(entry.location.segment)
             .or_default() += u64::from(entry.location.length);
-        match sequence < self.counts_from {
-            true => self.exempt += 1,
-            false => *self.depths.entry(entry.tenant).or_default() += 1,
+        if sequence < self.counts_from {
+            self.exempt += 1;
+        } else {
+            *self.depths.entry(entry.tenant).or_default() += 1;
         }
     }
 

@@ -203,7 +203,8 @@ fn a_consumers_capacity_is_shared_equally_between_the_groups() {
 
 #[test]
 fn tenants_take_turns_however_many_messages_each_has() {
-    let (mut index, [big, small, tiny]) = (index(), ["big", "small", "tiny"].map(TenantId::named));
+    let mut index = index();
+    let [big, small, tiny] = ["big", "small", "tiny"].map(TenantId::named);
     let tenants = [[big; 100].as_slice(), &[small, small, tiny]].concat();
     for (sequence, tenant) in (0..).zip(&tenants) {
         let entry = IndexEntry {

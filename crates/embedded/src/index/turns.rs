@@ -80,7 +80,8 @@ mod tests {
     /// Gives each tenant its number of groups, and returns the indexes of the tenants that the first turns serve.
     fn served(groups: &[u64], turns: usize) -> Vec<usize> {
         let tenant = |index: usize| TenantId::named(&index.to_string());
-        let (mut ready, mut owners) = (ReadyGroups::default(), Vec::new());
+        let mut ready = ReadyGroups::default();
+        let mut owners = Vec::new();
         for (index, count) in groups.iter().enumerate() {
             for _ in 0..*count {
                 ready.insert(tenant(index), owners.len() as u64);

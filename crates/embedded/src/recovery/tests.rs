@@ -66,7 +66,8 @@ fn two_commits(log: &mut Log) -> (Vec<u8>, Vec<u8>, usize) {
     commit(log, &["a"]);
     let mut before = read(log);
     commit(log, &["b1", "b2", "b3"]);
-    let (after, start) = (read(log), before.len());
+    let after = read(log);
+    let start = before.len();
     before.resize(after.len(), 0);
     (before, after, start)
 }
@@ -106,10 +107,8 @@ fn a_commit_counts_only_if_all_of_its_sectors_were_written_in_whatever_order() {
 fn a_commit_that_ends_early_or_in_garbage_is_discarded() {
     let (directory, mut log) = new_log();
     let (_, after, start) = two_commits(&mut log);
-    let (path, mut random) = (
-        log.database.layout.path(DataFile::Segment(0)),
-        fastrand::Rng::with_seed(1),
-    );
+    let path = log.database.layout.path(DataFile::Segment(0));
+    let mut random = fastrand::Rng::with_seed(1);
     for end in (start..after.len() - 4).step_by(13) {
         let mut garbled = after.clone();
         random.fill(&mut garbled[end..]);
@@ -126,8 +125,10 @@ fn a_commit_that_ends_early_or_in_garbage_is_discarded() {
 
 #[test]
 fn valid_frames_from_another_place_or_database_are_not_replayed() {
-    let ((directory, mut log), (_other, mut other)) = (new_log(), new_log());
-    let ((_, own, start), (_, foreign, _)) = (two_commits(&mut log), two_commits(&mut other));
+    let (directory, mut log) = new_log();
+    let (_other, mut other) = new_log();
+    let (_, own, start) = two_commits(&mut log);
+    let (_, foreign, _) = two_commits(&mut other);
     for tail in [&foreign[start..], &own[..start], &own[start + 1..]] {
         let path = log.database.layout.path(DataFile::Segment(0));
         fs::write(path, [&own[..start], tail].concat()).unwrap();
@@ -185,19 +186,15 @@ fn damage_to_a_record_file_or_the_checkpoint_is_an_error() {
 #[test]
 fn records_behave_like_a_map_across_checkpoints_merges_and_restarts() {
     let (directory, mut log) = new_log();
-    let (mut random, mut model) = (
-        fastrand::Rng::with_seed(1),
-        BTreeMap::<String, (u64, Vec<u8>)>::new(),
-    );
+    let mut random = fastrand::Rng::with_seed(1);
+    let mut model = BTreeMap::<String, (u64, Vec<u8>)>::new();
     let mut merges = 0;
     for now in 0..200 {
         log.segment_size = 20_000;
         log.begin().unwrap();
         for _ in 0..random.usize(1..40) {
-            let (key, bytes) = (
-                random.u32(..600).to_string(),
-                vec![random.u8(..); random.usize(1..1500)],
-            );
+            let key = random.u32(..600).to_string();
+            let bytes = vec![random.u8(..); random.usize(1..1500)];
             let keep_until =
                 (now + random.u64(1..80)).max(model.get(&key).map_or(0, |(until, _)| *until));
             put(&mut log, &key, &bytes, keep_until);
@@ -249,10 +246,8 @@ fn no_file_is_deleted_while_a_snapshot_exists() {
     let (directory, mut log) = new_log();
     log.segment_size = 1;
     commit(&mut log, &["a"]);
-    let (snapshot, first) = (
-        log.database.snapshot(),
-        directory.path().join(DataFile::Segment(0).name()),
-    );
+    let snapshot = log.database.snapshot();
+    let first = directory.path().join(DataFile::Segment(0).name());
     commit(&mut log, &["b"]);
     checkpoint(&mut log);
     assert!(first.exists());

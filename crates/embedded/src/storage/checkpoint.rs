@@ -71,10 +71,8 @@ impl Checkpoint {
 
     /// Returns the contents of the file.
     pub fn to_bytes(&self) -> Vec<u8> {
-        let (mut bytes, fields) = (
-            Vec::new(),
-            (self.salt, self.next_file, &self.files, &*self.log),
-        );
+        let mut bytes = Vec::new();
+        let fields = (self.salt, self.next_file, &self.files, &*self.log);
         Seed::default().append(&mut bytes, 0, |payload| encode(&fields, payload));
         bytes
     }

@@ -259,7 +259,8 @@ impl Database {
     /// Takes a snapshot of all committed data. Blocks while a checkpoint is saved.
     pub fn snapshot(&self) -> FileSnapshot {
         let saved = lock(&self.saved);
-        let (checkpoint, end) = (&saved.checkpoint, self.end());
+        let checkpoint = &saved.checkpoint;
+        let end = self.end();
         let segments = checkpoint
             .log
             .segments

@@ -55,7 +55,8 @@ impl Log {
         sealed: BTreeMap<u32, u64>,
         last_commit: u64,
     ) -> Result<Self, FileError> {
-        let (end, layout) = (database.end(), &database.layout);
+        let end = database.end();
+        let layout = &database.layout;
         let path = layout.path(DataFile::Segment(end.segment));
         let file = File::options()
             .read(true)
@@ -120,7 +121,8 @@ impl Log {
 
     /// Appends an entry, followed in the same frame by the bytes that `rest` appends.
     pub fn append_with(&mut self, entry: LogEntry, rest: impl FnOnce(&mut Vec<u8>)) -> Location {
-        let (at, seed) = (self.buffer.len(), self.database.layout.seed(self.name()));
+        let at = self.buffer.len();
+        let seed = self.database.layout.seed(self.name());
         seed.append(&mut self.buffer, self.end.offset, |payload| {
             encode(&entry, payload);
             rest(payload);
@@ -175,10 +177,8 @@ impl Log {
         if self.end.offset == 0 {
             return Ok(());
         }
-        let (layout, name) = (
-            &self.database.layout,
-            DataFile::Segment(self.end.segment + 1),
-        );
+        let layout = &self.database.layout;
+        let name = DataFile::Segment(self.end.segment + 1);
         let directory = File::open(&layout.directory).map_err(layout.error(name))?;
         let file = layout.create(name).map_err(layout.error(name))?;
         // Now that the next file exists, recovery would treat a torn write in the current one as damage.

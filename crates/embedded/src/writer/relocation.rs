@@ -19,7 +19,8 @@ pub(super) struct Relocation {
 
 impl Relocation {
     pub(super) fn of(segment: u32, log: &Log) -> Result<Self, FileError> {
-        let (layout, name) = (&log.database.layout, DataFile::Segment(segment));
+        let layout = &log.database.layout;
+        let name = DataFile::Segment(segment);
         Ok(Self {
             segment,
             frames: layout.frames(name, 0).map_err(layout.error(name))?,
@@ -30,10 +31,12 @@ impl Relocation {
     pub(super) fn step(&mut self, log: &mut Log, queues: &SharedQueues) -> Result<bool, FileError> {
         log.begin()?;
         let mut remaining = queues.index().bytes_in(self.segment);
-        let (end, mut copies) = (self.frames.offset() + STEP, Vec::new());
+        let end = self.frames.offset() + STEP;
+        let mut copies = Vec::new();
         let mut copy = || {
             while remaining > 0 && self.frames.offset() < end {
-                let (offset, payload) = (self.frames.offset(), self.frames.read()?);
+                let offset = self.frames.offset();
+                let payload = self.frames.read()?;
                 let location = Location::new(self.segment, offset, HEADER + payload.len());
                 if let (entry @ LogEntry::Message(header), content) = decode(payload)?
                     && queues.index().location(header.sequence) == Some(location)

@@ -264,18 +264,17 @@ impl Maintenance {
         {
             return Ok(());
         }
-        let room = match is_full && log.database.has_snapshot() {
-            true => 0,
-            false => DiskSpace::of(&log.database.layout.directory).free / 2,
+        let room = if is_full && log.database.has_snapshot() {
+            0
+        } else {
+            DiskSpace::of(&log.database.layout.directory).free / 2
         };
         let limit = self
             .merge_limit
             .as_ref()
             .filter(|(_, until)| until.is_running());
-        let (files, room) = (
-            log.database.records.files(),
-            limit.map_or(room, |(size, _)| room.min(*size)),
-        );
+        let files = log.database.records.files();
+        let room = limit.map_or(room, |(size, _)| room.min(*size));
         if let Some(range) = merge::choose(&files, now, room) {
             self.merge_size = files[range.clone()].iter().map(|file| file.size()).sum();
             let stop = Arc::clone(&self.stop);

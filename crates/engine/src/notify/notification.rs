@@ -90,16 +90,14 @@ impl Notification {
     pub fn event(&self, tenant_version: Option<u64>) -> Event {
         let digest =
             |value: serde_json::Value| sha256_hex(value.to_string().as_bytes())[..32].to_owned();
-        let (kind, incident) = (
-            self.kind.name(),
-            digest(json!([
-                self.since,
-                self.tenant,
-                self.destination,
-                self.source,
-                self.key
-            ])),
-        );
+        let kind = self.kind.name();
+        let incident = digest(json!([
+            self.since,
+            self.tenant,
+            self.destination,
+            self.source,
+            self.key
+        ]));
         let id = format!("{incident}-{}", kind.rsplit('.').next().unwrap_or_default());
         let fields = [
             ("type", kind),

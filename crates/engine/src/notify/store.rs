@@ -99,10 +99,9 @@ pub async fn report_source(
     source: &str,
     is_rejecting: bool,
 ) -> Result<bool, ParkingError> {
-    let (mut incident, now) = (
-        Incident::read(store, &ReservedKey::SourceIncident(tenant, source).encode()).await?,
-        wall_ms(),
-    );
+    let mut incident =
+        Incident::read(store, &ReservedKey::SourceIncident(tenant, source).encode()).await?;
+    let now = wall_ms();
     match (incident.state.take(), is_rejecting) {
         (None, false) => Ok(true),
         (Some((IncidentStage::Pending, _)), false) if incident.due() > now => Ok(false),

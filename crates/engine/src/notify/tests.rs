@@ -14,11 +14,10 @@ async fn stage(store: &dyn BacklogStore, key: &str) -> IncidentStage {
 #[tokio::test]
 async fn a_paused_destination_does_not_recover() {
     let (work, _directory) = processor(Declaration::default());
-    let (worker, routing) = (work.backlog_worker().unwrap(), work.routing.load_full());
-    let (store, key) = (
-        &*worker.runtime.backlog.store,
-        ReservedKey::DestinationIncident("app").encode(),
-    );
+    let worker = work.backlog_worker().unwrap();
+    let routing = work.routing.load_full();
+    let store = &*worker.runtime.backlog.store;
+    let key = ReservedKey::DestinationIncident("app").encode();
     let failure = Notification {
         owner: SYSTEM.into(),
         at: wall_ms() - 2 * SETTLING,
@@ -30,7 +29,8 @@ async fn a_paused_destination_does_not_recover() {
         .await
         .unwrap();
 
-    let (mut notifier, active) = (Notifier::new(&worker), routing.get("app").unwrap());
+    let mut notifier = Notifier::new(&worker);
+    let active = routing.get("app").unwrap();
     active.health.delivered(failure.at + 1);
     active.destination.breaker.pause();
     Box::pin(notifier.advance_incidents(&routing))
@@ -48,7 +48,8 @@ async fn a_paused_destination_does_not_recover() {
 async fn a_rejecting_source_is_reported_again_only_after_its_incident_has_ended() {
     const KEY: &str = "(source)acme/orders";
     let (work, _directory) = processor(Declaration::default());
-    let (worker, routing) = (work.backlog_worker().unwrap(), work.routing.load_full());
+    let worker = work.backlog_worker().unwrap();
+    let routing = work.routing.load_full();
     let store = &*worker.runtime.backlog.store;
     let report = |is_rejecting| report_source(store, "acme", "orders", is_rejecting);
     assert!(report(true).await.unwrap());

@@ -117,10 +117,8 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         event: &mut Event,
         after: Option<String>,
     ) -> Result<WorkOutcome, KeepError> {
-        let (parking, for_all) = (
-            &*self.work.parking,
-            ParkedView::for_all(&*self.work.parking),
-        );
+        let parking = &*self.work.parking;
+        let for_all = ParkedView::for_all(&*self.work.parking);
         let done = parking.done(event.known_by()).await?;
         let is_parked = for_all.key(event.group()).await?.is_some();
         let mode = self.work.routing.tenant_mode(event, None).await;
@@ -224,7 +222,8 @@ async fn place(
     letter: &Event,
     after: Option<String>,
 ) -> Result<String, ParkingError> {
-    let (mut before, received_at) = (after.clone(), letter.received_at());
+    let mut before = after.clone();
+    let received_at = letter.received_at();
     let is_itself = |event: &Event| event.known_by() == letter.known_by();
     let found = parked.find(letter.group(), after, |event| {
         let is_later = (event.received_at(), &event.sequence) > (received_at, &letter.sequence);

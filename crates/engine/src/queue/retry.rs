@@ -47,8 +47,9 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
             .max_in_flight
             .min(self.limits.max_bytes / MAX_MESSAGE);
         let (found, mut asked) = mpsc::channel(KEYS_PAGE);
-        let (mut queues, mut running, mut tasks) =
-            (RetryQueues::default(), HashMap::new(), JoinSet::new());
+        let mut queues = RetryQueues::default();
+        let mut running = HashMap::new();
+        let mut tasks = JoinSet::new();
         let shared = Arc::new(RateSchedule::default());
         let start = async {
             loop {
@@ -64,7 +65,9 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
                     Some(id) = asked.recv() => queues.push(id),
                 }
                 while let Some(id) = queues.pop(at_once) {
-                    let (engine, shared, key) = (Arc::clone(self), Arc::clone(&shared), id.clone());
+                    let engine = Arc::clone(self);
+                    let shared = Arc::clone(&shared);
+                    let key = id.clone();
                     let task = tasks.spawn(async move {
                         match engine
                             .work
@@ -180,7 +183,8 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         own: &RateSchedule,
         shared: &RateSchedule,
     ) -> Result<bool, WorkError> {
-        let (parking, since) = (&*self.work.parking, Instant::now());
+        let parking = &*self.work.parking;
+        let since = Instant::now();
         let Some(key) = parking.take(group, wall_ms()).await? else {
             return Ok(false);
         };

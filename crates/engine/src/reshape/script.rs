@@ -158,10 +158,8 @@ impl Script {
                 _memory: None,
             });
         }
-        let (memory, bytes) = (
-            self.share(event).memory(self.step),
-            u32::try_from(growth).unwrap_or(MEMORY).min(MEMORY),
-        );
+        let memory = self.share(event).memory(self.step);
+        let bytes = u32::try_from(growth).unwrap_or(MEMORY).min(MEMORY);
         if let Ok(permit) = Arc::clone(&memory).try_acquire_many_owned(bytes) {
             return Ok(ScriptOutput {
                 items,
@@ -208,10 +206,8 @@ impl Script {
     ) -> Result<(Vec<Item>, Input), FailedAttempt> {
         let keeps_charset = self.keeps_charset;
         let called = self.share(event).run(|| {
-            let (program, encoded) = (
-                Arc::clone(&self.program),
-                input.is_none().then(|| copy(event, &event.body)),
-            );
+            let program = Arc::clone(&self.program);
+            let encoded = input.is_none().then(|| copy(event, &event.body));
             move || {
                 let input = input.map_or_else(
                     || decode(encoded.unwrap_or_default(), MAX_LARGE_BODY, keeps_charset),
@@ -290,13 +286,11 @@ mod tests {
 
     #[test]
     fn large_output_waits_only_for_that_of_the_same_tenant() {
-        let (script, message) = (
-            Script {
-                program: Arc::new(Inflate),
-                ..Script::invalid_filter()
-            },
-            sample("a", "e1", 1).whole(),
-        );
+        let script = Script {
+            program: Arc::new(Inflate),
+            ..Script::invalid_filter()
+        };
+        let message = sample("a", "e1", 1).whole();
         let output = |tenant| {
             let event = Received {
                 tenant,

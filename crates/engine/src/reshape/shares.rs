@@ -32,10 +32,8 @@ impl Share {
     fn semaphore(self, step: Option<ReshapeStep>, permits: usize) -> Arc<Semaphore> {
         type Semaphores = HashMap<(Share, Option<ReshapeStep>), Weak<Semaphore>>;
         static ALL: LazyLock<Mutex<Semaphores>> = LazyLock::new(Mutex::default);
-        let (mut all, key) = (
-            ALL.lock().unwrap_or_else(PoisonError::into_inner),
-            (self, step),
-        );
+        let mut all = ALL.lock().unwrap_or_else(PoisonError::into_inner);
+        let key = (self, step);
         all.get(&key).and_then(Weak::upgrade).unwrap_or_else(|| {
             let semaphore = Arc::new(Semaphore::new(permits));
             all.retain(|_, other| other.strong_count() > 0);

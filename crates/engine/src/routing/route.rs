@@ -144,13 +144,14 @@ impl RouteIndex {
     pub fn new(routes: Vec<Route>) -> Self {
         let mut index = Self::default();
         for (position, route) in routes.iter().enumerate() {
-            match route.tenant.contains('*') {
-                true => index.shared.push(position),
-                false => index
+            if route.tenant.contains('*') {
+                index.shared.push(position)
+            } else {
+                index
                     .by_tenant
                     .entry(route.tenant.clone())
                     .or_default()
-                    .push(position),
+                    .push(position)
             }
         }
         index.names_notifications = routes.iter().any(Route::names_notifications);

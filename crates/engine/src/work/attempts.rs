@@ -155,9 +155,10 @@ impl Selection<'_> {
             cache,
             has_passed,
         } = self;
-        let mut filters = match has_passed {
-            true => Vec::new(),
-            false => work.routing.load().filters(event, name),
+        let mut filters = if has_passed {
+            Vec::new()
+        } else {
+            work.routing.load().filters(event, name)
         };
         let filters_digest = (!has_passed).then(|| digest_of(&filters));
         let small = message.object().is_none().then_some(cache);
@@ -237,7 +238,8 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
         error: &str,
         hold: &impl WorkLease,
     ) -> Result<T, SeriesEnd> {
-        let (destination, since) = (self.destination, Instant::now());
+        let destination = self.destination;
+        let since = Instant::now();
         tokio::select! {
             biased;
             () = hold.over().cancelled() => Err(CANCELLED),
@@ -251,8 +253,12 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
     }
 
     async fn run(&mut self, hold: &impl WorkLease) -> Result<(), SeriesEnd> {
-        let (name, destination, event) = (self.name, self.destination, self.event);
-        let (mut delay, mut conflicts, mut has_failed) = (Duration::ZERO, 0, false);
+        let name = self.name;
+        let destination = self.destination;
+        let event = self.event;
+        let mut delay = Duration::ZERO;
+        let mut conflicts = 0;
+        let mut has_failed = false;
         let mut error = self.error.clone();
         loop {
             let (failed, result) = match self.attempt(delay, has_failed, &error, hold).await? {
@@ -303,7 +309,8 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
 
     /// `outage` is the time for which the destination's circuit had been open.
     fn log_delivery(&self, outage: Option<Duration>) {
-        let (destination, event) = (self.name, self.event);
+        let destination = self.name;
+        let event = self.event;
         if let Some(seconds) = outage.map(|outage| outage.as_secs()) {
             tracing::info!(target: LOG_TARGET, destination, seconds, "a destination works again");
         }

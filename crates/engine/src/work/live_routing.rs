@@ -86,7 +86,8 @@ impl<D: Deliver> LiveRouting<D> {
         let Some(refresh) = self.refresh.get() else {
             return Some(TenantMode::Deliver);
         };
-        let ((tenant, source), version) = (source_of(event), tenant_version(&event.message));
+        let (tenant, source) = source_of(event);
+        let version = tenant_version(&event.message);
         let is_doubtful = version.is_some_and(|version| {
             let routing = self.load();
             let is_unknown = |name| routing.get(name).is_none() && name != held_backlog(tenant);

@@ -76,7 +76,8 @@ impl<D: Deliver, P: Parking, H: WorkLease> SerialDelivery<'_, D, P, H> {
             Err(error) => return Ok(DeliveryResult::Dead(unattempted(error.to_string()), done)),
         };
         let mut is_noted = false;
-        let (cache, mut is_filtered) = (InputCache::default(), false);
+        let cache = InputCache::default();
+        let mut is_filtered = false;
         let filters = self.filters_by_destination(&received);
         'routing: loop {
             let version = match self.route(event, &received, &done, &mut pending) {

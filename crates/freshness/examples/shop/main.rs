@@ -215,11 +215,10 @@ async fn main() -> anyhow::Result<()> {
     tracing_subscriber::fmt()
         .with_writer(std::io::stderr)
         .init();
-    let (primary, replica) = (pool("PRIMARY_URL")?, pool("REPLICA_URL")?);
-    let (secret, hook_secret) = (
-        variable("TOKEN_SECRET")?,
-        signature::Secret::new(&variable("HOOK_SECRET")?)?,
-    );
+    let primary = pool("PRIMARY_URL")?;
+    let replica = pool("REPLICA_URL")?;
+    let secret = variable("TOKEN_SECRET")?;
+    let hook_secret = signature::Secret::new(&variable("HOOK_SECRET")?)?;
     let redis = redis::Client::open(variable("REDIS_URL")?)
         .context("REDIS_URL is not a valid Redis URL")?;
     let port = variable("PORT")

@@ -7,13 +7,10 @@ button { font: inherit; padding: .5rem 1.5rem }";
 /// Renders a customer's account page, including the name of the server that `paid` was read from.
 pub fn account(customer: &str, paid: i64, server: &str, is_naive: bool) -> String {
     let customer = customer.replace('&', "&amp;").replace('<', "&lt;");
-    let way = match is_naive {
-        true => {
-            "without a token, so a new payment may appear late. <a href=\"?\">Read with tokens</a>"
-        }
-        false => {
-            "with the token of the last payment, if there is one. <a href=\"?naive\">Read without tokens</a>"
-        }
+    let way = if is_naive {
+        "without a token, so a new payment may appear late. <a href=\"?\">Read with tokens</a>"
+    } else {
+        "with the token of the last payment, if there is one. <a href=\"?naive\">Read without tokens</a>"
     };
     document(&format!(
         "<h1>{customer} has paid <b>{paid}</b></h1>

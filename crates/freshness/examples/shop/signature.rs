@@ -27,10 +27,8 @@ impl Secret {
     /// The age of the request is not checked. The shop keeps every key, so a replayed request has no effect.
     pub fn verified_id<'a>(&self, headers: &'a HeaderMap, body: &[u8]) -> Option<&'a str> {
         let header = |name| headers.get(name)?.to_str().ok();
-        let (id, timestamp) = (
-            header("webhook-id")?,
-            header("webhook-timestamp")?.parse::<u64>().ok()?,
-        );
+        let id = header("webhook-id")?;
+        let timestamp = header("webhook-timestamp")?.parse::<u64>().ok()?;
         let signed = [format!("{id}.{timestamp}.").as_bytes(), body].concat();
         let mut tags = header("webhook-signature")?
             .split(' ')

@@ -76,7 +76,8 @@ fn a_replica_of_unknown_lag_takes_no_reads() {
 
 #[test]
 fn a_replica_leaves_past_the_bound_and_returns_after_keeping_up_for_a_second() {
-    let (mut pair, lagging) = (Pair::new(), Some(Trouble::Lagging(MAX_LAG)));
+    let mut pair = Pair::new();
+    let lagging = Some(Trouble::Lagging(MAX_LAG));
     assert_eq!(pair.replica(60_000, Ok(position(1, 100))), None);
     pair.primary(60_000, Ok(written(1, 200)));
     assert_eq!(pair.replica(70_000, Ok(position(1, 199))), None);

@@ -47,7 +47,8 @@ impl Alarm {
 
     /// Queries the lag in a separate task, so that a panic in the model does not stop the polling.
     async fn ask<M: Model>(&self, model: Arc<M>) -> Option<Duration> {
-        let (mut question, limit) = (JoinSet::new(), self.settings.timeout);
+        let mut question = JoinSet::new();
+        let limit = self.settings.timeout;
         question.spawn(async move { timeout(limit, model.lag()).await });
         match question.join_next().await? {
             Ok(Ok(Ok(lag))) => return Some(lag),
@@ -59,7 +60,8 @@ impl Alarm {
     }
 
     fn publish(&self, lag: Duration) {
-        let (projection, max_lag) = (self.name, self.settings.max_lag);
+        let projection = self.name;
+        let max_lag = self.settings.max_lag;
         self.lag.set(lag.as_secs_f64());
         let is_late = lag > max_lag;
         match (self.late.set(is_late.into()) == 1, is_late) {

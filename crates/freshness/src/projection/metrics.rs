@@ -128,7 +128,9 @@ impl Failures {
         }
         *logged = Some(Instant::now());
         drop(logged);
-        let (projection, call, error) = (self.projection, self.call, error.into());
+        let projection = self.projection;
+        let call = self.call;
+        let error = error.into();
         let error = &*error as &dyn Error;
         tracing::warn!(projection, call, error, "a call of a model failed");
     }

@@ -44,7 +44,8 @@ impl Default for Settings {
 
 impl Settings {
     pub(super) fn check(&self) -> Result<(), StartError> {
-        let (millisecond, minute) = (Duration::from_millis(1), Duration::from_mins(1));
+        let millisecond = Duration::from_millis(1);
+        let minute = Duration::from_mins(1);
         within("max_wait", self.max_wait, Duration::ZERO, LONGEST_WAIT)?;
         within("max_lag", self.max_lag, millisecond, 60 * minute)?;
         within("poll_interval", self.poll_interval, millisecond, minute)?;

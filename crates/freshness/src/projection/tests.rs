@@ -108,7 +108,8 @@ fn start(model: Scripted) -> (Projection<Scripted>, Metrics) {
 }
 
 fn scrape(metrics: &Metrics) -> String {
-    let (mut registry, mut text) = (Registry::default(), String::new());
+    let mut registry = Registry::default();
+    let mut text = String::new();
     metrics.register(&mut registry);
     prometheus_client::encoding::text::encode(&mut text, &registry).unwrap();
     text
@@ -153,8 +154,8 @@ async fn a_wait_ends_with_the_version_and_never_after_500_ms() {
         ),
         (&[Is(4), Hangs], behind(4), 500, 2, "reads result=behind 1"),
     ] {
-        let ((projection, metrics), begun) =
-            (start(model(looks, &[Is(9)], &[Is(0)])), Instant::now());
+        let (projection, metrics) = start(model(looks, &[Is(9)], &[Is(0)]));
+        let begun = Instant::now();
         assert_eq!(projection.read_or_wait(&(), 5).await, Ok(expected));
         let Scripted {
             projected, merged, ..
@@ -189,8 +190,8 @@ async fn a_merge_is_at_once_and_one_that_fails_leaves_the_rest_of_the_wait() {
         (&[Is(1)], Fails, behind(1), 450, in_vain),
         (&[Is(1), Panics], Hangs, behind(1), 1000, in_vain),
     ] {
-        let ((projection, metrics), begun) =
-            (start(model(looks, &[merge], &[Is(0)])), Instant::now());
+        let (projection, metrics) = start(model(looks, &[merge], &[Is(0)]));
+        let begun = Instant::now();
         assert_eq!(projection.read_or_merge(&(), 5).await, Ok(expected));
         assert_eq!(
             (begun.elapsed().as_millis(), &*raised(&metrics)),

@@ -10,8 +10,10 @@ async fn a_token_that_is_cut_forged_or_of_another_cluster_reads_the_primary() {
     let service = Service::of(&primary, &[&replica], settings(|_| {})).await;
     let (_, old) = service.write(1).await;
     pause(&replica).await;
-    let (old, new) = (old.to_string(), service.write(7).await.1.to_string());
-    let ((position, _), (_, tag)) = (old.rsplit_once('.').unwrap(), new.rsplit_once('.').unwrap());
+    let old = old.to_string();
+    let new = service.write(7).await.1.to_string();
+    let (position, _) = old.rsplit_once('.').unwrap();
+    let (_, tag) = new.rsplit_once('.').unwrap();
 
     let other = Replicas::start(
         pool(&primary),

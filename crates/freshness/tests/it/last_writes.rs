@@ -25,11 +25,10 @@ async fn last_writes(redis: &Redis) -> LastWrites<ConnectionManager> {
 
 #[tokio::test]
 async fn another_device_sees_the_write_and_while_redis_is_silent_reads_the_primary() {
-    let ((primary, replica), redis) = (pair("").await, Redis::start(&[]).unwrap());
-    let (service, mut last_writes) = (
-        Service::of(&primary, &[&replica], settings(|_| {})).await,
-        last_writes(&redis).await,
-    );
+    let (primary, replica) = pair("").await;
+    let redis = Redis::start(&[]).unwrap();
+    let service = Service::of(&primary, &[&replica], settings(|_| {})).await;
+    let mut last_writes = last_writes(&redis).await;
     pause(&replica).await;
     last_writes
         .remember("ann", service.write(7).await.1)

@@ -40,7 +40,9 @@ async fn of_ten_thousand_merged_reads_that_race_with_the_projector_none_is_stale
     let (_server, totals) = start().await;
     let model = totals.model();
     let user = async |user: u32| {
-        let (name, mut version, mut naive) = (user.to_string(), 0, 0);
+        let name = user.to_string();
+        let mut version = 0;
+        let mut naive = 0;
         for read in 0..500 {
             if read % 5 == 0 {
                 version = model.pay(&name, 10).await.unwrap();

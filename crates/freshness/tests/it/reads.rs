@@ -16,10 +16,8 @@ async fn a_token_from_inside_the_transaction_shows_the_old_row_and_one_from_afte
     let hasty = Service::of(&primary, &[&replica], settings(|_| {})).await;
     let patient = Service::of(&primary, &[&replica], settings(|s| s.max_wait = DEADLINE)).await;
     let replicas = &hasty.0;
-    let (mut writer, mut other) = (
-        replicas.primary().get().await.unwrap(),
-        replicas.primary().get().await.unwrap(),
-    );
+    let mut writer = replicas.primary().get().await.unwrap();
+    let mut other = replicas.primary().get().await.unwrap();
 
     writer
         .batch_execute("BEGIN; UPDATE users SET version = 1 WHERE id = 7")
@@ -71,7 +69,8 @@ async fn a_read_waits_for_a_late_replica_as_long_as_it_may_and_then_goes_to_the_
     let (_, token) = hasty.write(7).await;
     assert_eq!(hasty.read(7, &[]).await, Ok((0, "a", None)));
 
-    let (tokens, begun) = ([token], Instant::now());
+    let tokens = [token];
+    let begun = Instant::now();
     let (waited, ()) = tokio::join!(patient.read(7, &tokens), async {
         assert_eq!(hasty.read(7, &tokens).await, Ok((1, "primary", None)));
         assert!((200..10_000).contains(&begun.elapsed().as_millis()));
@@ -90,12 +89,12 @@ async fn a_read_waits_for_a_late_replica_as_long_as_it_may_and_then_goes_to_the_
 /// primary.
 async fn ten_thousand_reads(replica_settings: &str, write_every: usize) -> [usize; 3] {
     let (primary, replica) = pair(replica_settings).await;
-    let (service, naive) = (
-        Service::of(&primary, &[&replica], settings(|s| s.primary_share = 1.0)).await,
-        pool(&replica),
-    );
+    let service = Service::of(&primary, &[&replica], settings(|s| s.primary_share = 1.0)).await;
+    let naive = pool(&replica);
     let user = async |user| {
-        let (mut counts, mut written, mut token) = ([0; 3], 0, Token::UNKNOWN);
+        let mut counts = [0; 3];
+        let mut written = 0;
+        let mut token = Token::UNKNOWN;
         for read in 0..25 {
             if read % write_every == 0 {
                 (written, token) = service.write(user).await;
@@ -182,7 +181,8 @@ async fn the_replicas_that_have_the_write_take_turns_also_for_a_plain_role_and_t
         "CREATE ROLE plain LOGIN; GRANT SELECT ON users TO plain",
     )
     .await;
-    let (a, b) = (standby(&primary).await, standby(&primary).await);
+    let a = standby(&primary).await;
+    let b = standby(&primary).await;
     let pooler = primary.pooler().unwrap();
     let plain =
         [&a, &b].map(|replica| pool_at(&replica.url("postgres").replace("postgres@", "plain@")));
@@ -232,7 +232,8 @@ impl Pool for Counted {
 #[tokio::test]
 async fn reads_ask_no_server_and_the_polls_end_with_their_owner() {
     let (primary, replica) = pair("").await;
-    let (begun, polled) = (Instant::now(), pool(&replica));
+    let begun = Instant::now();
+    let polled = pool(&replica);
     let pools = [("a", Counted(polled.clone()))];
     let replicas = Replicas::start(
         Counted(pool(&primary)),

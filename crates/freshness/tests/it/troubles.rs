@@ -18,7 +18,8 @@ async fn expect_the_primarys_share(what: &str, service: &Service) {
         .map_or(2, |text| text.parse().expect("STOPPED_SECONDS is a number"));
     let begun = Instant::now();
     let user = async |user| {
-        let (mut reads, mut taken) = (0_u32, 0_u32);
+        let mut reads = 0_u32;
+        let mut taken = 0_u32;
         while reads < 60 || begun.elapsed().as_secs() < seconds {
             let (written, token) = service.write(user).await;
             for _ in 0..50 {
@@ -41,7 +42,8 @@ async fn expect_the_primarys_share(what: &str, service: &Service) {
     let users = join_all((0..50).map(user)).await;
     let [reads, taken] =
         [0, 1].map(|nth| f64::from(users.iter().map(|counts| counts[nth]).sum::<u32>()));
-    let (seconds, defaults) = (begun.elapsed().as_secs_f64(), Settings::default());
+    let seconds = begun.elapsed().as_secs_f64();
+    let defaults = Settings::default();
     let bound = 100.0 + defaults.primary_share * reads + f64::from(defaults.primary_rate) * seconds;
     println!(
         "{what} for {seconds:.0} s: the primary took {taken} of {reads} reads; the bound is {bound:.0}"
@@ -61,7 +63,8 @@ async fn expect_the_replica_back(service: &Service) {
 
 #[tokio::test]
 async fn a_stuck_replica_leaves_the_pool_and_comes_back() {
-    let ((primary, replica), max_lag) = (pair("").await, Duration::from_secs(1));
+    let (primary, replica) = pair("").await;
+    let max_lag = Duration::from_secs(1);
     let service = Service::of(&primary, &[&replica], settings(|s| s.max_lag = max_lag)).await;
     let told = || {
         logged(
@@ -135,7 +138,8 @@ async fn a_frozen_replica_leaves_the_pool_and_comes_back() {
 #[tokio::test]
 async fn a_stuck_replica_beside_a_sound_one_sends_nobody_to_the_primary() {
     let (primary, a) = pair("").await;
-    let (b, max_lag) = (standby(&primary).await, Duration::from_secs(5));
+    let b = standby(&primary).await;
+    let max_lag = Duration::from_secs(5);
     let service = Service::of(
         &primary,
         &[&a, &b],
@@ -196,11 +200,12 @@ async fn with_the_primary_gone_the_replica_goes_on_with_what_it_has() {
 async fn a_start_that_cannot_work_says_why_and_shows_no_password() {
     let (primary, replica) = pair("").await;
     ask(&primary, "CREATE ROLE guarded LOGIN PASSWORD 'hunter2'").await;
-    let (url, with_password) = (primary.url("postgres"), |password| {
+    let url = primary.url("postgres");
+    let with_password = |password| {
         primary
             .url("postgres")
             .replace("postgres@", &format!("guarded:{password}@"))
-    });
+    };
     let start = async |primary: &str, names: &[&str], secret| {
         let pools = names.iter().map(|name| (name, pool(&replica)));
         Replicas::start(pool_at(primary), pools, secret, settings(|_| {})).await
@@ -242,7 +247,8 @@ async fn a_start_that_cannot_work_says_why_and_shows_no_password() {
 
 #[tokio::test]
 async fn a_primary_and_a_stranger_that_are_named_as_replicas_take_no_reads() {
-    let (primary, (_other, stranger)) = (primary("").await, pair("").await);
+    let primary = primary("").await;
+    let (_other, stranger) = pair("").await;
     let service = Service::start(
         pool(&primary),
         [pool(&primary), pool(&stranger)],
@@ -291,11 +297,9 @@ async fn disconnect(replica: &Postgres) {
 #[tokio::test]
 async fn after_a_failover_only_the_new_timeline_is_read_and_old_tokens_go_on() {
     let old = primary("wal_keep_size = 128MB").await;
-    let (promoted, follower, astray) = (
-        standby(&old).await,
-        standby(&old).await,
-        standby(&old).await,
-    );
+    let promoted = standby(&old).await;
+    let follower = standby(&old).await;
+    let astray = standby(&old).await;
     let hosts = [&old, &promoted]
         .map(|server| format!("127.0.0.1:{}", server.port()))
         .join(",");

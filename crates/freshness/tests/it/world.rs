@@ -167,7 +167,8 @@ impl Service {
 
     /// Returns the value of `hookgate_freshness_SERIES`.
     pub fn metric(&self, series: &str) -> f64 {
-        let (mut registry, mut text) = (Registry::default(), String::new());
+        let mut registry = Registry::default();
+        let mut text = String::new();
         self.0.register(&mut registry);
         prometheus_client::encoding::text::encode(&mut text, &registry).expect("metrics");
         let begin = format!("hookgate_freshness_{series} ");

@@ -292,8 +292,8 @@ impl Database for Sqlite {
     }
 
     fn purge(&mut self, id: i64) -> Result<bool> {
-        let (lock_timeout, connection) =
-            (self.lock_timeout, self.connection(Scope::Partition(id))?);
+        let lock_timeout = self.lock_timeout;
+        let connection = self.connection(Scope::Partition(id))?;
         // The checkpoint blocks writers while it waits for readers.
         connection.busy_timeout(Duration::from_millis(100))?;
         let is_busy: bool =
@@ -305,16 +305,15 @@ impl Database for Sqlite {
     fn check_space(&mut self) -> Result<()> {
         let disk = rustix::fs::statvfs(self.directory.join("."))
             .map_err(|error| HistoryError::at(&self.directory)(error.into()))?;
-        let (free, total) = (
-            disk.f_bavail.saturating_mul(disk.f_frsize),
-            disk.f_blocks.saturating_mul(disk.f_frsize),
-        );
-        match free < RESERVE.min(total / 20) {
-            true => Err(HistoryError::DiskFull {
+        let free = disk.f_bavail.saturating_mul(disk.f_frsize);
+        let total = disk.f_blocks.saturating_mul(disk.f_frsize);
+        if free < RESERVE.min(total / 20) {
+            Err(HistoryError::DiskFull {
                 path: self.directory.clone(),
                 free,
-            }),
-            false => Ok(()),
+            })
+        } else {
+            Ok(())
         }
     }
 }
@@ -323,15 +322,11 @@ impl Database for Sqlite {
 /// number of events.
 pub(crate) fn copy_store(directory: &Path, target: &Path) -> Result<u64> {
     const TIMEOUT: Duration = Duration::from_secs(10);
-    let (mut original, mut copy) = (
-        Sqlite::open(directory, false, TIMEOUT)?,
-        Sqlite::open(target, false, TIMEOUT)?,
-    );
+    let mut original = Sqlite::open(directory, false, TIMEOUT)?;
+    let mut copy = Sqlite::open(target, false, TIMEOUT)?;
     let mut copy_file = |scope, copy: &mut Sqlite| {
-        let (connection, path) = (
-            original.connection(scope)?,
-            Path::new(".").join(target).join(file_name(scope)),
-        );
+        let connection = original.connection(scope)?;
+        let path = Path::new(".").join(target).join(file_name(scope));
         create_private_directory(target).map_err(HistoryError::at(target))?;
         create_private_file(&path)?;
         connection.execute(

@@ -77,7 +77,8 @@ impl Buffer {
     }
 
     pub fn take(&mut self) -> Batch {
-        let (mut records, mut bytes) = (Vec::with_capacity(self.records.len()), 0);
+        let mut records = Vec::with_capacity(self.records.len());
+        let mut bytes = 0;
         while bytes < BATCH_BYTES
             && let Some(record) = self.records.pop_front()
         {

@@ -136,7 +136,8 @@ impl Writer {
 
     /// Writes a batch or gives it up. Returns whether the store was fast enough for callers to wait for it.
     fn write_with_retries(&mut self, batch: &Batch) -> bool {
-        let (shared, began) = (Arc::clone(&self.shared), Instant::now());
+        let shared = Arc::clone(&self.shared);
+        let began = Instant::now();
         let began_at = shared.clock.wall_ms();
         loop {
             let change = shared.buffer().change.take();
@@ -149,7 +150,8 @@ impl Writer {
                 (self.target, self.store) = (target, None);
                 shared.has_opened.store(false, Relaxed);
             }
-            let (was_open, attempt_began) = (self.store.is_some(), Instant::now());
+            let was_open = self.store.is_some();
+            let attempt_began = Instant::now();
             let error = match self.write(batch) {
                 Ok(()) => {
                     if let Some(failures) = shared.outage.succeeded() {
@@ -175,10 +177,8 @@ impl Writer {
                 });
             let is_closed = waited.unwrap_or_else(PoisonError::into_inner).0.is_closed;
             if is_closed || batch.records.is_empty() || began.elapsed() >= MAX_RETRY {
-                let (from, lost) = (
-                    batch.records.iter().filter_map(Record::time).min(),
-                    batch.records.len() as u64,
-                );
+                let from = batch.records.iter().filter_map(Record::time).min();
+                let lost = batch.records.len() as u64;
                 shared
                     .buffer()
                     .extend_gap(from.unwrap_or(began_at), shared.clock.wall_ms(), lost);
@@ -189,7 +189,8 @@ impl Writer {
     }
 
     fn write(&mut self, batch: &Batch) -> Result<()> {
-        let (shared, now) = (&*self.shared, Instant::now());
+        let shared = &*self.shared;
+        let now = Instant::now();
         let is_due = self.store.is_none() || now >= self.next_maintenance;
         if is_due {
             self.next_maintenance = now + MAINTENANCE.0;

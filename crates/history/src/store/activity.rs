@@ -97,10 +97,8 @@ fn count_rows(tally: &Tally, is_erased: impl Fn(&str, u64) -> bool) -> Vec<Row> 
                 .chain([""])
                 .flat_map(|name| [(name, MINUTES), (name, HOURS)])
             {
-                let (slot, start) = (
-                    ring.first_slot + minute / ring.span % ring.slots,
-                    minute - minute % ring.span,
-                );
+                let slot = ring.first_slot + minute / ring.span % ring.slots;
+                let start = minute - minute % ring.span;
                 let sum = slots.entry((tenant, slot, measure)).or_insert((start, 0));
                 *sum = (start, count + if sum.0 == start { sum.1 } else { 0 });
             }
@@ -197,9 +195,12 @@ impl HistoryStore {
     }
 
     fn read_activity(&mut self, sql: &str, parameters: &Row) -> Result<Vec<Row>> {
-        self.transact(Access::Read, |database, _| match has_tables(database)? {
-            true => database.query(Scope::Catalog, sql, &parameters.0),
-            false => Ok(Vec::new()),
+        self.transact(Access::Read, |database, _| {
+            if has_tables(database)? {
+                database.query(Scope::Catalog, sql, &parameters.0)
+            } else {
+                Ok(Vec::new())
+            }
         })
     }
 
@@ -233,7 +234,8 @@ impl HistoryStore {
         for row in self.read_activity(sql, &parameters)? {
             let index =
                 usize::try_from((row.unsigned::<u64>(0)? - start) / step).unwrap_or(usize::MAX);
-            let (measure, count) = (row.unsigned(1)?, row.unsigned(2)?);
+            let measure = row.unsigned(1)?;
+            let count = row.unsigned(2)?;
             if let Some(counts) = activity
                 .steps
                 .get_mut(index)

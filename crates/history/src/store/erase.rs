@@ -76,7 +76,9 @@ fn delete(
 impl HistoryStore {
     /// Erases the events that [`Self::timelines`] finds, with their deliveries and attempts. Returns their number.
     pub fn erase_event(&mut self, id: &str, within: &Filter, now: u64) -> Result<u64> {
-        let (mut erased, mut changed, own_key) = (0, BTreeSet::new(), id.parse::<Uuid>().ok());
+        let mut erased = 0;
+        let mut changed = BTreeSet::new();
+        let own_key = id.parse::<Uuid>().ok();
         // A lookup returns a limited number of deliveries, so the records through which it finds them are deleted last.
         loop {
             let found = self.transact(Access::Read, |database, partitions| {
@@ -96,10 +98,8 @@ impl HistoryStore {
                 .iter()
                 .flat_map(|event| &event.deliveries)
                 .filter_map(|entry| entry.delivery);
-            let (mut keys, mut ranges): (Vec<_>, _) = (
-                deliveries.filter(|key| Some(*key) != own_key).collect(),
-                Vec::new(),
-            );
+            let mut keys: Vec<_> = deliveries.filter(|key| Some(*key) != own_key).collect();
+            let mut ranges = Vec::new();
             if keys.is_empty() {
                 erased += found.len() as u64;
                 for event in &found {
@@ -119,10 +119,8 @@ impl HistoryStore {
 
     /// Stores erased ranges, and deletes the events and deliveries with these keys. Returns the partitions that had them.
     fn delete_keys(&mut self, keys: &[Uuid], ranges: Vec<Row>) -> Result<Vec<i64>> {
-        let (statements, erasures) = (
-            [DELETE_STEPS.as_slice(), &DELETE_EVENT, &[DELETE_DELIVERY]].concat(),
-            [(ADD_ERASURE, ranges)],
-        );
+        let statements = [DELETE_STEPS.as_slice(), &DELETE_EVENT, &[DELETE_DELIVERY]].concat();
+        let erasures = [(ADD_ERASURE, ranges)];
         self.transact(Access::Exclusive, |database, partitions| {
             database.write(Scope::Catalog, &erasures)?;
             let mut by_partition = BTreeMap::<i64, Vec<Row>>::new();
@@ -167,7 +165,8 @@ impl HistoryStore {
             }
             Ok(partitions.clone())
         })?;
-        let (parameters, mut erased) = (row![tenant, last].0, 0);
+        let parameters = row![tenant, last].0;
+        let mut erased = 0;
         let events = format!(
             "SELECT event FROM {{events}} WHERE tenant = $1 AND event <= $2 ORDER BY event LIMIT {CHUNK}"
         );
@@ -200,9 +199,10 @@ impl HistoryStore {
     ) -> Result<T> {
         let began = Instant::now();
         let result = self.transact(access, |database, current| {
-            match current.all().iter().any(|partition| partition.id == id) {
-                true => work(database, Scope::Partition(id)),
-                false => Ok(T::default()),
+            if current.all().iter().any(|partition| partition.id == id) {
+                work(database, Scope::Partition(id))
+            } else {
+                Ok(T::default())
             }
         });
         if access != Access::Read {

@@ -77,10 +77,8 @@ impl Partitions {
 
     /// Returns the partitions that can have keys from `low` to `high`.
     pub fn between(&self, low: Uuid, high: Uuid) -> &[Partition] {
-        let (first, end) = (
-            self.count_until(key::time(low)).saturating_sub(1),
-            self.count_until(key::time(high)),
-        );
+        let first = self.count_until(key::time(low)).saturating_sub(1);
+        let end = self.count_until(key::time(high));
         self.0.get(first..end).unwrap_or_default()
     }
 
@@ -144,7 +142,8 @@ fn plan(
     let size = |partition: &Partition| sizes.get(&partition.id).copied().unwrap_or(0);
     let new_id = now.cast_signed().max(current.last_id() + 1);
     // Partitions beyond this one were started while a clock was far ahead.
-    let (mut planned, in_use) = (current.0.clone(), current.count_until(now + MAX_SKEW));
+    let mut planned = current.0.clone();
+    let in_use = current.count_until(now + MAX_SKEW);
     if let Some(&latest) = planned[..in_use].last()
         && (size(&latest) >= retention.partition_size()
             || !(now.saturating_sub(retention.partition_span())..now + MAX_SKEW)

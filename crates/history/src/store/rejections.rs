@@ -86,7 +86,8 @@ impl HistoryStore {
             .collect();
         let matching = format!("FROM {{deliveries}} WHERE status >= 400{conditions}");
         self.transact(Access::Read, |database, partitions| {
-            let (mut found, mut total) = (Vec::new(), 0);
+            let mut found = Vec::new();
+            let mut total = 0;
             for partition in partitions.all().iter().rev() {
                 let count = database.query(
                     partition.scope(),

@@ -162,7 +162,8 @@ impl HistoryStore {
         self.transact(Access::Read, |database, partitions| {
             let mut failures = Vec::new();
             for row in database.query(Scope::Catalog, sql, &parameters.0)? {
-                let (key, destination) = (row.key(0)?, row.text(1)?.to_owned());
+                let key = row.key(0)?;
+                let destination = row.text(1)?.to_owned();
                 let Some(partition) = partitions.of(key) else {
                     continue;
                 };

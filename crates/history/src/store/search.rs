@@ -145,7 +145,8 @@ impl Filter {
                 .flat_map(|value| [by_term(key::key_term(value)), by_id(value)]);
             return of_group.chain([by_term(key::key_term(name))]).collect();
         }
-        let (state, source) = (self.state.map(State::name), self.qualified_source());
+        let state = self.state.map(State::name);
+        let source = self.qualified_source();
         let candidates = [
             (
                 "{states}",
@@ -284,14 +285,12 @@ impl Search<'_> {
         if !self.has_copies {
             conditions.extend([" AND ", IS_NO_COPY]);
         }
-        let (direction, limit) = (
-            if self.order == Order::NewestFirst {
-                "DESC"
-            } else {
-                "ASC"
-            },
-            self.limit,
-        );
+        let direction = if self.order == Order::NewestFirst {
+            "DESC"
+        } else {
+            "ASC"
+        };
+        let limit = self.limit;
         let sql = format!(
             "SELECT DISTINCT d.event FROM {table} d WHERE {indexed} d.event > $1 AND d.event < $2
              AND (SELECT 1 FROM {{events}} e WHERE e.event = d.event {conditions}) = 1 ORDER BY d.event {direction} LIMIT {limit}"
@@ -318,7 +317,8 @@ impl Search<'_> {
         if statements.is_empty() {
             statements.push((None, self.statement(None)));
         }
-        let ((low, high), mut events) = (self.range(), Vec::new());
+        let (low, high) = self.range();
+        let mut events = Vec::new();
         for partition in self.ordered(partitions.between(low, high).to_vec()) {
             let mut keys = Vec::new();
             for (probe, (sql, parameters)) in &statements {
@@ -359,7 +359,8 @@ fn summary(row: &Row) -> Result<EventSummary> {
         row.text(column)
             .map(|text| Some(text.to_owned()).filter(|text| !text.is_empty()))
     };
-    let (delivery, id) = (row.key(0)?, row.text(5)?);
+    let delivery = row.key(0)?;
+    let id = row.text(5)?;
     Ok(EventSummary {
         delivery,
         received_at: key::time(delivery),
@@ -387,10 +388,8 @@ pub(super) fn summaries(
     if keys.is_empty() {
         return Ok(Vec::new());
     }
-    let (list, keys) = (
-        parameter_list(keys.len()),
-        keys.iter().map(|key| Value::from(*key)).collect::<Vec<_>>(),
-    );
+    let list = parameter_list(keys.len());
+    let keys = keys.iter().map(|key| Value::from(*key)).collect::<Vec<_>>();
     let sql = format!(
         "SELECT event, queued_at, body_bytes, source, kind, id, provider_id, subject, message_group, effect
          FROM {{events}} WHERE event IN ({list})"
@@ -404,10 +403,8 @@ pub(super) fn summaries(
         &format!("SELECT event, destination, state FROM {{states}} WHERE event IN ({list})"),
         &keys,
     )? {
-        let (destination, state) = (
-            row.text(1)?,
-            row.text(2)?.parse().map_err(|_| HistoryError::Damaged)?,
-        );
+        let destination = row.text(1)?;
+        let state = row.text(2)?.parse().map_err(|_| HistoryError::Damaged)?;
         if let Some(event) = events.get_mut(&row.key(0)?) {
             event.state = event.state.min(state);
             event

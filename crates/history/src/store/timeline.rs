@@ -90,10 +90,8 @@ impl EventRecords {
 type StoredDelivery = (String, String, TimelineEntry);
 
 fn stored_delivery(row: &Row) -> Result<StoredDelivery> {
-    let (delivery, status) = (
-        row.key(0)?,
-        Some(row.unsigned(3)?).filter(|status| *status != 0),
-    );
+    let delivery = row.key(0)?;
+    let status = Some(row.unsigned(3)?).filter(|status| *status != 0);
     let rejection: serde_json::Value = serde_json::from_slice(row.bytes(4)?).unwrap_or_default();
     let cause: Vec<_> = ["kind", "reason"]
         .iter()
@@ -169,7 +167,8 @@ impl Lookup<'_> {
         within: &Filter,
         known: (Option<EventSummary>, Option<StoredDelivery>),
     ) -> Result<Vec<EventRecords>> {
-        let (mut messages, mut deliveries) = (Vec::from_iter(known.0), Vec::from_iter(known.1));
+        let mut messages = Vec::from_iter(known.0);
+        let mut deliveries = Vec::from_iter(known.1);
         if !id.is_empty() {
             let filter = Filter {
                 id: Some(id.to_owned()),
@@ -301,7 +300,8 @@ impl Lookup<'_> {
             times().min().unwrap_or(0),
             times().max().unwrap_or(0),
         )?;
-        let (mut entries, mut shown) = (Vec::new(), None::<(EventSummary, Option<Payload>)>);
+        let mut entries = Vec::new();
+        let mut shown = None::<(EventSummary, Option<Payload>)>;
         for message in records.messages {
             let (own, payload) = self.entries(&message)?;
             entries.extend(own);
@@ -343,7 +343,8 @@ fn group(messages: Vec<EventSummary>, deliveries: Vec<StoredDelivery>) -> Vec<Ev
     };
     for message in messages {
         let name = (message.source.clone(), message.id.clone());
-        let (mut event, events) = (new(&name), by_id.entry(name).or_default());
+        let mut event = new(&name);
+        let events = by_id.entry(name).or_default();
         if let Some(known) = events
             .iter_mut()
             .rfind(|event| event.messages[0].effect == message.effect)

@@ -68,7 +68,8 @@ contract! {
 
 #[test]
 fn records_beyond_the_buffer_are_counted_in_a_gap_that_covers_them() {
-    let (site, is_up) = (Site::postgres(), Arc::new(AtomicBool::new(false)));
+    let site = Site::postgres();
+    let is_up = Arc::new(AtomicBool::new(false));
     let Location::Postgres { schema, connect } = site.location.clone() else {
         unreachable!()
     };

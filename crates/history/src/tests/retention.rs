@@ -59,7 +59,8 @@ contract! {
 
 #[test]
 fn a_backup_of_a_store_in_use_can_be_read_and_written() {
-    let (original, copy) = (Site::sqlite(), Site::sqlite());
+    let original = Site::sqlite();
+    let copy = Site::sqlite();
     let mut store = original.store();
     store.write(&[Sample::new("a", 0).record()]).unwrap();
     store.maintain(RETENTION, START + 2 * DAY).unwrap();

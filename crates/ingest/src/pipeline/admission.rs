@@ -78,9 +78,10 @@ impl<B: Backend> Acceptor<B> {
 
     /// Returns the limit, other than the tenant's rate, at which a new event would be rejected now.
     fn reached_limit(&self, source: &Source) -> Option<OverloadLimit> {
-        match source.quota.is_backlog_full() {
-            true => Some(OverloadLimit::Backlog),
-            false => (!self.pressure.takes(&source.tenant)).then_some(OverloadLimit::Pressure),
+        if source.quota.is_backlog_full() {
+            Some(OverloadLimit::Backlog)
+        } else {
+            (!self.pressure.takes(&source.tenant)).then_some(OverloadLimit::Pressure)
         }
     }
 

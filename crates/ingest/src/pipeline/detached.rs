@@ -61,8 +61,10 @@ mod tests {
 
     #[tokio::test]
     async fn work_that_nobody_waits_for_any_more_goes_on() {
-        let (go, done) = (Arc::new(Notify::new()), oneshot::channel());
-        let (wait, sender) = (Arc::clone(&go), done.0);
+        let go = Arc::new(Notify::new());
+        let done = oneshot::channel();
+        let wait = Arc::clone(&go);
+        let sender = done.0;
         let mut work = Box::pin(DetachOnDrop::new(async move {
             wait.notified().await;
             let _ = sender.send(());

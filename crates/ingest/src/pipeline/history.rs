@@ -97,9 +97,10 @@ impl DeliveryLog {
 
     /// Returns an event's `ce-id` if the history will need it after the event has been moved or dropped.
     pub(super) fn recorded_id(&self, pending: &PendingEvent) -> String {
-        match self.history.is_enabled() {
-            true => pending.key.public_id().to_owned(),
-            false => String::new(),
+        if self.history.is_enabled() {
+            pending.key.public_id().to_owned()
+        } else {
+            String::new()
         }
     }
 }

@@ -61,10 +61,8 @@ impl MessageBuilder {
         grant: &Grant,
         is_late: bool,
     ) -> Result<Message, Outcome> {
-        let (envelope, limit) = (
-            pending.envelope(grant, is_late),
-            self.queue_limits.load().max_message,
-        );
+        let envelope = pending.envelope(grant, is_late);
+        let limit = self.queue_limits.load().max_message;
         let message = match pending.prepared.as_deref().zip(self.payloads.as_ref()) {
             None => envelope.message(),
             Some((prepared, store)) => {

@@ -280,7 +280,9 @@ mod tests {
     /// The test runtime has a single thread, so a call that was not offloaded would block everything else.
     #[tokio::test]
     async fn only_the_calls_of_a_flooded_source_let_other_tasks_go_first() {
-        let (offload, healthy, mut flooded) = (OffloadPool::default(), ready(0).0, ready(0).0);
+        let offload = OffloadPool::default();
+        let healthy = ready(0).0;
+        let mut flooded = ready(0).0;
         let verdict = Verdict::Reject(Rejection {
             kind: RejectKind::BadSignature,
             reason: "forged".into(),
@@ -304,7 +306,8 @@ mod tests {
             each: 1,
             ..OffloadPool::default()
         };
-        let ((busy, _, end), (other, _, other_ends)) = (ready(0), ready(0));
+        let (busy, _, end) = ready(0);
+        let (other, _, other_ends) = ready(0);
         let first = ask(&offload, "busy", &busy, LARGE, 0);
         let others = async {
             assert!(ask(&offload, "busy", &busy, LARGE - 1, 0).await, "small");
@@ -338,7 +341,8 @@ mod tests {
     #[tokio::test]
     async fn after_a_long_call_a_source_is_asked_elsewhere_for_a_minute() {
         for (fuel, elsewhere) in [(LONG, [false, true, true]), (LONG - 1, [false; 3])] {
-            let (offload, (ready, plugin, _end)) = (OffloadPool::default(), ready(fuel));
+            let offload = OffloadPool::default();
+            let (ready, plugin, _end) = ready(fuel);
             for at in [100, 101, 159] {
                 assert!(ask(&offload, "t", &ready, 1, at).await);
             }
@@ -349,7 +353,8 @@ mod tests {
                 elsewhere
             );
         }
-        let (offload, (ready, plugin, _end)) = (OffloadPool::default(), ready(LONG));
+        let offload = OffloadPool::default();
+        let (ready, plugin, _end) = ready(LONG);
         assert!(
             ask(&offload, "t", &ready, 1, 100).await && ask(&offload, "t", &ready, 1, 160).await
         );
@@ -361,7 +366,8 @@ mod tests {
 
     #[tokio::test]
     async fn what_a_plugin_logs_elsewhere_names_the_delivery_too() {
-        let (offload, (ready, plugin, _end)) = (OffloadPool::default(), ready(LONG));
+        let offload = OffloadPool::default();
+        let (ready, plugin, _end) = ready(LONG);
         let about = LogContext {
             sender: None,
             tenant: Name::new("t").unwrap(),
@@ -395,7 +401,8 @@ mod tests {
                 .long_until
                 .load(Ordering::Relaxed)
         };
-        let (before, after) = (tenants(["t", "gone"]), tenants(["new", "t"]));
+        let before = tenants(["t", "gone"]);
+        let after = tenants(["new", "t"]);
         let known = before.find("t", "s").unwrap().state.as_ref().ok().unwrap();
         known.long_until.store(7, Ordering::Relaxed);
         after.follow(&before);

@@ -93,7 +93,8 @@ impl<B: Backend> TestGateway<B> {
     }
 
     fn source(&self) -> Arc<Source> {
-        let (telemetry, policy) = (&self.gateway.telemetry, self.policy.clone());
+        let telemetry = &self.gateway.telemetry;
+        let policy = self.policy.clone();
         let rules = (policy, self.identity.clone());
         Arc::new(Source {
             quota: Arc::clone(&self.quota),
@@ -268,12 +269,13 @@ async fn a_signature_is_timely_up_to_and_including_its_bounds() {
             ..event(&id)
         })));
         let outcome = rig.deliver("{}").await;
-        match timely {
-            true => assert!(
+        if timely {
+            assert!(
                 matches!(outcome, Outcome::Accepted(_)),
                 "{signed_at}: {outcome:?}"
-            ),
-            false => assert_eq!(outcome, Outcome::Rejected(RejectKind::Stale), "{signed_at}"),
+            )
+        } else {
+            assert_eq!(outcome, Outcome::Rejected(RejectKind::Stale), "{signed_at}")
         }
     }
 }

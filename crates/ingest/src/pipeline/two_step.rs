@@ -370,7 +370,8 @@ impl<B: Backend> Acceptor<B> {
         lease: &Lease,
     ) -> Result<Grant, SendFailure> {
         let started = Instant::now();
-        let (mut definite, mut moved) = (true, false);
+        let mut definite = true;
+        let mut moved = false;
         let mut grant = lease.grant.clone();
         let mut pause = Backoff::new(self.timing.backoff);
         loop {

@@ -38,7 +38,9 @@ impl DepthGate {
         limits: &PressureLimits,
         now: u64,
     ) -> Option<PressureLevel> {
-        let (low, high, before) = (limits.low_water, limits.high_water, self.0.load());
+        let low = limits.low_water;
+        let high = limits.high_water;
+        let before = self.0.load();
         let was_full = before.level == PressureLevel::Full;
         // Once full, stay full until the depth is below the midpoint between the marks. Otherwise a depth near the high
         // water mark would flip the level with every reading.

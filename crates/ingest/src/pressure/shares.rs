@@ -51,7 +51,8 @@ impl FairShares {
 
     /// Ends an interval, and calculates the share for the next one.
     pub fn end_interval(&self) {
-        let (mut total, mut tenants) = (0, 0);
+        let mut total = 0;
+        let mut tenants = 0;
         self.taken.retain(|_, taken| {
             total += *taken;
             tenants += u64::from(*taken > 0);

@@ -95,7 +95,8 @@ impl RedactedRequest {
     /// Redacts a request whose body was fully read. [`Self::hash`] adds the body's digest later.
     pub(super) fn read(delivery: &Delivery, source: &Source) -> Self {
         let size = Some(delivery.body.len() as u64);
-        let (method, headers) = (&delivery.method, &delivery.headers);
+        let method = &delivery.method;
+        let headers = &delivery.headers;
         Self::of(method, &delivery.target, headers, size, Some(source))
     }
 
@@ -155,9 +156,10 @@ fn shown(name: &HeaderName, value: &HeaderValue, ready: Option<&ReadySource>) ->
     }
     let text = String::from_utf8_lossy(&value[..value.len().min(MAX_VALUE + 1)]);
     // Proxies copy the URL into headers, so redact URLs in header values too.
-    match text.contains("://") || text.contains('?') {
-        true => Url::of(&text).shown(),
-        false => cut(&text, MAX_VALUE),
+    if text.contains("://") || text.contains('?') {
+        Url::of(&text).shown()
+    } else {
+        cut(&text, MAX_VALUE)
     }
 }
 
@@ -214,9 +216,10 @@ fn is_opaque(value: &[u8]) -> bool {
 
 /// Truncates `text` to at most `bytes` bytes, and appends `…` if anything was removed.
 pub(super) fn cut(text: &str, bytes: usize) -> String {
-    match text.len() > bytes {
-        true => [&text[..text.floor_char_boundary(bytes)], LEFT_OUT].concat(),
-        false => text.to_owned(),
+    if text.len() > bytes {
+        [&text[..text.floor_char_boundary(bytes)], LEFT_OUT].concat()
+    } else {
+        text.to_owned()
     }
 }
 

@@ -30,7 +30,8 @@ pub enum ProxyHeaderError {
 /// Consumes the header and nothing after it. Returns the client's address, or `None` for the proxy's own connection, such as
 /// a health check.
 pub async fn read(stream: &mut TcpStream) -> Result<Option<SocketAddr>, ProxyHeaderError> {
-    let (mut buffer, mut consumed) = (vec![0; MAX_HEADER], 0);
+    let mut buffer = vec![0; MAX_HEADER];
+    let mut consumed = 0;
     while consumed < MAX_HEADER {
         let seen = match stream.peek(&mut buffer[consumed..]).await? {
             0 if consumed == 0 => return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into()),

@@ -50,7 +50,8 @@ mod tests {
 
     #[test]
     fn rejections_that_are_slow_or_no_majority_are_no_flood() {
-        let (slow, mixed) = (RejectionRate::default(), RejectionRate::default());
+        let slow = RejectionRate::default();
+        let mixed = RejectionRate::default();
         for count in 0..1000 {
             slow.record(true, || count * COST);
             mixed.record(count % 2 == 0, || 0);

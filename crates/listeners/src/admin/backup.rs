@@ -103,7 +103,8 @@ impl<B: Backend> AdminHandler<B> {
             let status = StatusCode::CONFLICT;
             return rejected(admin::text(status, "another backup is in progress\n"));
         };
-        let (data, worker) = (endpoint.data.clone(), Arc::clone(&self.worker));
+        let data = endpoint.data.clone();
+        let worker = Arc::clone(&self.worker);
         let taken = spawn_blocking(move || {
             StoreSnapshots::take(data.as_deref(), worker.get()).map(|taken| (taken, permit))
         });
@@ -139,7 +140,8 @@ impl<B: Backend> AdminHandler<B> {
             polled.map(|chunk| chunk.map(|chunk| Ok::<_, Infallible>(Frame::data(chunk))))
         });
         let mut response = Response::new(UnsyncBoxBody::new(StreamBody::new(frames)));
-        let (headers, included) = (response.headers_mut(), snapshots.stores());
+        let headers = response.headers_mut();
+        let included = snapshots.stores();
         headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(MEDIA_TYPE));
         for store in BackupStore::ALL {
             if included.contains(&store) {
@@ -179,7 +181,8 @@ impl Write for ChunkWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let length = bytes.len().min(CHUNK);
         let chunk = Bytes::copy_from_slice(&bytes[..length]);
-        let (chunks, stop) = (&self.chunks, &mut self.stop);
+        let chunks = &self.chunks;
+        let stop = &mut self.stop;
         let is_sent = self.runtime.block_on(async {
             tokio::select! {
                 biased;

@@ -62,7 +62,9 @@ impl EventQuery {
 /// the total number of events in the queue, and the id of this run of the gateway.
 pub(super) fn page(queue: &dyn Browse, asked: &EventQuery, run: Uuid) -> Result<Value, QueueError> {
     let mut found = Vec::new();
-    let (mut after, mut read, mut more) = (asked.after, 0, true);
+    let mut after = asked.after;
+    let mut read = 0;
+    let mut more = true;
     while more && found.len() < asked.limit && read < MOST_READ {
         let at_once = if asked.wanted.is_empty() {
             asked.limit

@@ -18,7 +18,8 @@ pub(super) fn list(
     tenants: &Tenants,
     query: Query<'_>,
 ) -> (StatusCode, Value) {
-    let (source, status) = (query.get::<String>("source"), query.get::<u16>("status"));
+    let source = query.get::<String>("source");
+    let status = query.get::<u16>("status");
     let mut all = rejects.newest();
     if let Some(source) = &source {
         all.retain(|reject| reject.source.as_ref() == Some(source));
@@ -40,7 +41,8 @@ pub(super) fn list(
 
 /// Returns the rejection record of the delivery with this id.
 pub(super) fn show(rejects: &RejectLog, delivery: &str) -> (StatusCode, Value) {
-    let (delivery, all) = (delivery.parse::<Uuid>().ok(), rejects.newest());
+    let delivery = delivery.parse::<Uuid>().ok();
+    let all = rejects.newest();
     match all.iter().find(|reject| Some(reject.delivery) == delivery) {
         Some(reject) => (StatusCode::OK, json!(**reject)),
         None => not_found(

@@ -65,7 +65,8 @@ impl<B: Backend> Ingress<B> {
         begun: Instant,
         share: &mut BudgetShare,
     ) -> Result<Bytes, EarlyReject> {
-        let (announced, head) = (body.size_hint().exact(), share.bytes());
+        let announced = body.size_hint().exact();
+        let head = share.bytes();
         let is_large = announced > Some(self.limits.max_body as u64);
         let mut reader = BodyReader {
             body,
@@ -73,18 +74,18 @@ impl<B: Backend> Ingress<B> {
             max_body,
             read: 0,
         };
-        let (mut first, mut all) = (Bytes::new(), Vec::new());
+        let mut first = Bytes::new();
+        let mut all = Vec::new();
         while let Some(data) = reader.next(self.due(begun, reader.read)).await? {
             let read = first.len() + all.len();
             let holds = self.capacity(read, all.capacity(), data.len());
             let must_wait = reader.read > self.limits.max_body
                 || (is_large && (reader.read >= LARGE_START || share.is_crowded()));
             if must_wait || !share.grow_to(head + holds) {
-                return match must_wait || is_large {
-                    true => {
-                        Box::pin(self.read_large(reader, [first, all.into(), data], share)).await
-                    }
-                    false => Err(EarlyReject::NoRoom { read }),
+                return if must_wait || is_large {
+                    Box::pin(self.read_large(reader, [first, all.into(), data], share)).await
+                } else {
+                    Err(EarlyReject::NoRoom { read })
                 };
             }
             if read == 0 {
@@ -109,13 +110,11 @@ impl<B: Backend> Ingress<B> {
         start: [Bytes; 3],
         share: &mut BudgetShare,
     ) -> Result<Bytes, EarlyReject> {
-        let (size, read) = (
-            reader
-                .announced
-                .and_then(|size| size.try_into().ok())
-                .unwrap_or(reader.max_body),
-            reader.read,
-        );
+        let size = reader
+            .announced
+            .and_then(|size| size.try_into().ok())
+            .unwrap_or(reader.max_body);
+        let read = reader.read;
         let spare = self.buffers.join();
         timeout(
             LARGE_WAIT,
@@ -127,7 +126,8 @@ impl<B: Backend> Ingress<B> {
         .ok_or(EarlyReject::NoRoom { read })?;
         let mut buffer = spare.take(size, reader.announced.is_some()).await;
         let all = &mut buffer.bytes;
-        let (mut begun, mut turn_ends) = (Instant::now(), TURN);
+        let mut begun = Instant::now();
+        let mut turn_ends = TURN;
         for part in start {
             all.extend_from_slice(&part);
         }

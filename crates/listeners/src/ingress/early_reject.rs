@@ -110,7 +110,8 @@ impl<B: Backend> Ingress<B> {
             ),
         };
         if let Some(line) = self.gateway.telemetry.unroutable() {
-            let (path, left_out) = (shown_path(head.uri.path()), line.left_out);
+            let path = shown_path(head.uri.path());
+            let left_out = line.left_out;
             tracing::info!(target: INGRESS, %delivery, %sender, path, near, left_out, "{reason}: refused with {status}");
         }
         let clues = RejectHints {

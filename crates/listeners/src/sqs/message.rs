@@ -74,7 +74,8 @@ fn message_id(taken: &ReceivedMessage) -> String {
 }
 
 fn system_attributes(taken: &ReceivedMessage, asked: &[String], arn: &str) -> Map<String, Value> {
-    let (held, message) = (&taken.held, &taken.held.message);
+    let held = &taken.held;
+    let message = &taken.held.message;
     let value = |name: &str| match name {
         "ApproximateFirstReceiveTimestamp" => Some(taken.first_received.to_string()),
         "ApproximateReceiveCount" => Some(held.receives.to_string()),

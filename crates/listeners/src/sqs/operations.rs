@@ -273,7 +273,8 @@ impl<C: Consume> SqsCall<'_, C> {
         let queue = queue(input.queue_url.as_deref())?;
         check_entries(&input.entries, deletes)?;
         let mut outcomes = Vec::new();
-        let (mut handles, mut places) = (Vec::new(), Vec::new());
+        let mut handles = Vec::new();
+        let mut places = Vec::new();
         for (place, entry) in input.entries.iter().enumerate() {
             let read = || {
                 let hidden = visibility(entry.visibility_timeout)?;
@@ -306,7 +307,8 @@ impl<C: Consume> SqsCall<'_, C> {
             let refuse = |error: HandleError| SqsError::handle(error, handle, deletes);
             outcomes[place] = done.map_err(refuse);
         }
-        let (mut successful, mut failed) = (Vec::new(), Vec::new());
+        let mut successful = Vec::new();
+        let mut failed = Vec::new();
         for (entry, outcome) in input.entries.iter().zip(outcomes) {
             match outcome {
                 Ok(()) => successful.push(json!({ "Id": entry.id })),
@@ -333,9 +335,10 @@ impl<C: Consume> SqsCall<'_, C> {
         let named = QueueId::ALL.into_iter();
         let named = named.filter(|queue| queue.name().starts_with(prefix));
         let urls: Vec<String> = named.map(|queue| self.url(queue)).collect();
-        match urls.is_empty() {
-            true => json!({}),
-            false => json!({ "QueueUrls": urls }),
+        if urls.is_empty() {
+            json!({})
+        } else {
+            json!({ "QueueUrls": urls })
         }
     }
 
@@ -363,14 +366,16 @@ impl<C: Consume> SqsCall<'_, C> {
                 None => return Err(SqsError::attribute(name)),
             }
         }
-        Ok(match chosen.is_empty() {
-            true => json!({}),
-            false => json!({ "Attributes": chosen }),
+        Ok(if chosen.is_empty() {
+            json!({})
+        } else {
+            json!({ "Attributes": chosen })
         })
     }
 
     fn all_attributes(&self, queue: QueueId) -> Map<String, Value> {
-        let (state, policy) = (self.queues.state(queue), self.queues.policy());
+        let state = self.queues.state(queue);
+        let policy = self.queues.policy();
         let depth = state.depth;
         let mut all = Map::new();
         let mut set = |name: &str, value: String| drop(all.insert(name.to_owned(), value.into()));
@@ -412,9 +417,10 @@ impl<C: Consume> SqsCall<'_, C> {
 
     async fn purge(&self, input: &QueueInput) -> Result<Value, SqsError> {
         let queue = queue(input.queue_url.as_deref())?;
-        match self.queues.purge(queue).await? {
-            true => Ok(json!({})),
-            false => Err(SqsError::purged(queue)),
+        if self.queues.purge(queue).await? {
+            Ok(json!({}))
+        } else {
+            Err(SqsError::purged(queue))
         }
     }
 
@@ -511,9 +517,10 @@ fn dead_letters(input: &MoveInput) -> Result<(), SqsError> {
 
 fn check_entries(entries: &[BatchEntry], deletes: bool) -> Result<(), SqsError> {
     if entries.is_empty() {
-        return Err(SqsError::empty_batch(match deletes {
-            true => "DeleteMessageBatchRequestEntry",
-            false => "ChangeMessageVisibilityBatchRequestEntry",
+        return Err(SqsError::empty_batch(if deletes {
+            "DeleteMessageBatchRequestEntry"
+        } else {
+            "ChangeMessageVisibilityBatchRequestEntry"
         }));
     }
     if entries.len() > MOST_AT_ONCE {

@@ -34,9 +34,10 @@ const ALWAYS_SIGNED: [&str; 3] = ["host", "x-amz-date", "x-amz-target"];
 /// Validates an access key id. The error describes the allowed format.
 pub fn key_id(text: &str) -> Result<String, &'static str> {
     let fits = |b: u8| b.is_ascii_alphanumeric() || b == b'-' || b == b'_';
-    match (1..=128).contains(&text.len()) && text.bytes().all(fits) {
-        true => Ok(text.to_owned()),
-        false => Err("an access key id must consist of 1 to 128 letters, digits, `-` or `_`"),
+    if (1..=128).contains(&text.len()) && text.bytes().all(fits) {
+        Ok(text.to_owned())
+    } else {
+        Err("an access key id must consist of 1 to 128 letters, digits, `-` or `_`")
     }
 }
 
@@ -78,8 +79,10 @@ impl<'a> Authorization<'a> {
         let parts: BTreeMap<_, _> = parts.collect();
         // Split from the end, because the access key id may contain `/`.
         let mut credential = parts.get("Credential")?.rsplitn(5, '/');
-        let (end, service) = (credential.next()?, credential.next()?);
-        let (region, day) = (credential.next()?, credential.next()?);
+        let end = credential.next()?;
+        let service = credential.next()?;
+        let region = credential.next()?;
+        let day = credential.next()?;
         (end == "aws4_request").then_some(Self {
             id: credential.next()?,
             day,
@@ -112,7 +115,8 @@ pub(super) fn verify(
     keys: &AccessKeys,
     now: u64,
 ) -> Result<Signer, SqsError> {
-    let (authorization, is_sqs) = (Authorization::of(head)?, !is_for_s3(head));
+    let authorization = Authorization::of(head)?;
+    let is_sqs = !is_for_s3(head);
     if is_sqs && !head.headers.contains_key("x-amz-target") {
         return Err(SqsError::incomplete_signature(
             "The request has no 'x-amz-target'. These queues speak AWS JSON 1.0, not the older query protocol: upgrade the SDK \
@@ -189,11 +193,12 @@ fn signable<'a>(
     if !target.starts_with('/') || target.len() > MAX_TARGET {
         return None;
     }
-    let body =
-        match is_for_s3(head) && text(head, "x-amz-content-sha256") == Some("UNSIGNED-PAYLOAD") {
-            true => SignableBody::UnsignedPayload,
-            false => SignableBody::Bytes(body),
-        };
+    let body = if is_for_s3(head) && text(head, "x-amz-content-sha256") == Some("UNSIGNED-PAYLOAD")
+    {
+        SignableBody::UnsignedPayload
+    } else {
+        SignableBody::Bytes(body)
+    };
     SignableRequest::new(head.method.as_str(), target, headers.into_iter(), body).ok()
 }
 
@@ -218,7 +223,8 @@ fn moment(date: &str) -> Option<SystemTime> {
     if !is_basic {
         return None;
     }
-    let (day, time) = (&date[..8], &date[9..15]);
+    let day = &date[..8];
+    let time = &date[9..15];
     let text = format!(
         "{}-{}-{}T{}:{}:{}Z",
         &day[..4],

@@ -105,9 +105,12 @@ pub fn is_reserved(name: &HeaderName) -> bool {
 /// Returns whether an application may see two names as the same. CGI and its successors map `-` and `_` to the same
 /// character, and some map all punctuation to it.
 pub fn is_same_name(first: &str, second: &str) -> bool {
-    let fold = |byte: u8| match byte.is_ascii_alphanumeric() {
-        true => byte,
-        false => b'-',
+    let fold = |byte: u8| {
+        if byte.is_ascii_alphanumeric() {
+            byte
+        } else {
+            b'-'
+        }
     };
     first.len() == second.len() && first.bytes().map(fold).eq(second.bytes().map(fold))
 }

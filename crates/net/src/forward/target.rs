@@ -38,9 +38,10 @@ pub(super) fn join(
     let mut has_whole_query = true;
     for pair in pairs(query) {
         let name = name(pair);
-        match own.contains(&name) || name == b"_method" {
-            true => has_whole_query = false,
-            false => parameters.push(pair),
+        if own.contains(&name) || name == b"_method" {
+            has_whole_query = false;
+        } else {
+            parameters.push(pair)
         }
     }
     if !parameters.is_empty() {

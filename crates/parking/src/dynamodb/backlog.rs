@@ -49,7 +49,8 @@ impl DynamoParking {
     /// Writes the marker of every key that is parked for all destinations. Earlier releases write none.
     #[doc(hidden)]
     pub async fn add_markers(&self, mut progress: impl FnMut(usize)) -> Result<(), ParkingError> {
-        let (mut after, mut count) = (None::<String>, 0);
+        let mut after = None::<String>;
+        let mut count = 0;
         loop {
             let page = self.keys_for_all(after.as_deref(), KEYS_PAGE).await?;
             for keys in page.chunks(MAX_CLEANED) {
@@ -126,10 +127,8 @@ impl DynamoParking {
         id: &BacklogId,
         head: &Item,
     ) -> Result<Option<PlacedEntry>, ParkingError> {
-        let (position, mut bytes) = (
-            split_sort_key(head)?.1,
-            read(head, "entry", as_bytes)?.to_vec(),
-        );
+        let position = split_sort_key(head)?.1;
+        let mut bytes = read(head, "entry", as_bytes)?.to_vec();
         for part in 1..usize::try_from(read(head, "parts", as_number)?).unwrap_or(usize::MAX) {
             let Some(item) = self.get(entry_part_at(id, position, part)).await? else {
                 return Ok(None);
@@ -145,7 +144,8 @@ impl DynamoParking {
         shard: u8,
         writes: Vec<NumberedWrite<'_>>,
     ) -> Vec<(usize, Result<bool, ParkingError>)> {
-        let (mut results, mut pending) = (Vec::new(), VecDeque::new());
+        let mut results = Vec::new();
+        let mut pending = VecDeque::new();
         for (index, write) in writes {
             match self.write_items(write) {
                 Ok(items) => pending.push_back((index, write, items)),
@@ -153,7 +153,8 @@ impl DynamoParking {
             }
         }
         while !pending.is_empty() {
-            let (mut items, mut bytes) = (0, 0);
+            let mut items = 0;
+            let mut bytes = 0;
             let fitting = pending.iter().take_while(|(_, _, write)| {
                 // Each write may update two totals.
                 (items, bytes) = (items + write.items.len() + 2, bytes + write.bytes);
@@ -165,9 +166,10 @@ impl DynamoParking {
                 Ok(None) => results.extend(batch.iter().map(|(index, ..)| (*index, Ok(true)))),
                 Ok(Some(refused)) => {
                     for (write, is_refused) in batch.into_iter().zip(refused) {
-                        match is_refused {
-                            true => results.push((write.0, Ok(false))),
-                            false => pending.push_back(write),
+                        if is_refused {
+                            results.push((write.0, Ok(false)))
+                        } else {
+                            pending.push_back(write)
                         }
                     }
                 }
@@ -187,7 +189,8 @@ impl DynamoParking {
         shard: u8,
         batch: &[(usize, &BacklogWrite, WriteItems)],
     ) -> Result<Option<Vec<bool>>, ParkingError> {
-        let (mut items, mut firsts) = (Vec::new(), Vec::new());
+        let mut items = Vec::new();
+        let mut firsts = Vec::new();
         for (_, _, write) in batch {
             firsts.push(items.len());
             items.extend_from_slice(&write.items);
@@ -270,7 +273,8 @@ impl BacklogStore for DynamoParking {
             &format!("{prefix}{}", char::MAX),
         );
         for _ in 0..ROUNDS {
-            let (heads, mut entries) = (self.items(query.clone(), limit).await?, Vec::new());
+            let heads = self.items(query.clone(), limit).await?;
+            let mut entries = Vec::new();
             for head in &heads {
                 entries.extend(self.entry(id, head).await?);
             }
@@ -282,7 +286,8 @@ impl BacklogStore for DynamoParking {
     }
 
     async fn write(&self, writes: Vec<BacklogWrite>) -> Vec<Result<bool, ParkingError>> {
-        let (mut shards, mut progress) = (BTreeMap::<u8, Vec<_>>::new(), Vec::new());
+        let mut shards = BTreeMap::<u8, Vec<_>>::new();
+        let mut progress = Vec::new();
         for (index, write) in writes.iter().enumerate() {
             match &write.change {
                 Some(change) => shards
@@ -336,7 +341,9 @@ impl BacklogStore for DynamoParking {
             self.items(self.partition("settings"), usize::MAX),
             self.index(|shard| format!("totals#{shard}"), None, usize::MAX)
         )?;
-        let (mut settings, mut totals, mut empty) = (BTreeMap::new(), BTreeMap::new(), Vec::new());
+        let mut settings = BTreeMap::new();
+        let mut totals = BTreeMap::new();
+        let mut empty = Vec::new();
         for item in &stored {
             settings.insert(
                 read(item, "sk", as_text)?.to_owned(),

@@ -64,18 +64,20 @@ fn index_keys(record: Option<&KeyRecord>) -> Vec<Item> {
     let Some(record) = record else {
         return Vec::new();
     };
-    let (BacklogId { key, destination }, shard) = (&record.id, shard(&record.id.key));
+    let BacklogId { key, destination } = &record.id;
+    let shard = shard(&record.id.key);
     let by_time = |(index, time): (&str, u64)| {
         at(
             &format!("{index}#{shard}#{destination}"),
             &format!("{time:020}{SEPARATOR}{key}"),
         )
     };
-    match record.is_waiting() {
-        true => [("due", record.due), ("oldest", record.oldest)]
+    if record.is_waiting() {
+        [("due", record.due), ("oldest", record.oldest)]
             .map(by_time)
-            .into(),
-        false => vec![at(&format!("parked#{shard}"), &parked_sort_key(&record.id))],
+            .into()
+    } else {
+        vec![at(&format!("parked#{shard}"), &parked_sort_key(&record.id))]
     }
 }
 
@@ -88,7 +90,8 @@ pub(super) struct WriteItems {
 
 impl DynamoParking {
     pub(super) fn write_items(&self, write: &BacklogWrite) -> Result<WriteItems, ParkingError> {
-        let (mut items, mut bytes) = (Vec::new(), 0);
+        let mut items = Vec::new();
+        let mut bytes = 0;
         if let Some(change) = &write.change {
             let record = change
                 .after
@@ -97,10 +100,8 @@ impl DynamoParking {
                 .transpose()?;
             bytes += record.as_ref().map_or(0, |record| 2 * record.len());
             items.push(self.record_item(change, record.as_deref())?);
-            let (before, after) = (
-                index_keys(change.before.as_ref()),
-                index_keys(change.after.as_ref()),
-            );
+            let before = index_keys(change.before.as_ref());
+            let after = index_keys(change.after.as_ref());
             for stale in before.iter().filter(|item| !after.contains(item)) {
                 items.push(self.delete_of(stale.clone())?);
             }

@@ -193,9 +193,10 @@ impl DynamoParking {
             }
             give_way(round).await;
         }
-        Err(self.broken(match is_throttled {
-            true => format!("{THROTTLED}: a transaction was cancelled {ROUNDS} times"),
-            false => format!("a transaction conflicted with another {ROUNDS} times"),
+        Err(self.broken(if is_throttled {
+            format!("{THROTTLED}: a transaction was cancelled {ROUNDS} times")
+        } else {
+            format!("a transaction conflicted with another {ROUNDS} times")
         }))
     }
 

@@ -155,7 +155,8 @@ impl EventState {
 
 /// Splits an event into items. All mutable attributes are in the first item.
 pub(super) fn items(parked: &ParkedEvent) -> Result<Vec<Item>, ParkingError> {
-    let (group, sequence) = (parked.event.group(), parked.event.sequence.as_str());
+    let group = parked.event.group();
+    let sequence = parked.event.sequence.as_str();
     let packed = packed(&parked.event)?;
     let parts = packed.len().div_ceil(PART);
     let mut items = Vec::new();

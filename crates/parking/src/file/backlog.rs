@@ -99,7 +99,8 @@ impl BacklogStore for FileParking {
         {
             return Ok(found);
         }
-        let (key, effect) = (key.to_owned(), effect.to_owned());
+        let key = key.to_owned();
+        let effect = effect.to_owned();
         self.read(move |transaction| lookup(transaction, &key, &effect))
             .await
     }
@@ -119,12 +120,11 @@ impl BacklogStore for FileParking {
         from: &str,
         limit: usize,
     ) -> Result<Vec<PlacedEntry>, ParkingError> {
-        let (BacklogId { key, destination }, from) = (id.clone(), from.to_owned());
+        let BacklogId { key, destination } = id.clone();
+        let from = from.to_owned();
         self.read(move |transaction| {
-            let (table, next) = (
-                transaction.open_table(BACKLOG_EVENTS)?,
-                format!("{destination}\0"),
-            );
+            let table = transaction.open_table(BACKLOG_EVENTS)?;
+            let next = format!("{destination}\0");
             let rows = table.range((&*key, &*destination, &*from)..(&*key, &*next, ""))?;
             let entries = rows.take(limit).map(|row| {
                 let (at, bytes) = row?;
@@ -177,10 +177,8 @@ impl BacklogStore for FileParking {
             else {
                 return Ok(Vec::new());
             };
-            let (keys, after) = (
-                transaction.open_table(BACKLOG_KEYS)?,
-                (&*after.key, &*after.destination),
-            );
+            let keys = transaction.open_table(BACKLOG_KEYS)?;
+            let after = (&*after.key, &*after.destination);
             for row in index.range((Excluded(after), Unbounded))?.take(limit) {
                 if let Some(record) = keys.get(row?.0.value())? {
                     records.push(json(record.value())?);
@@ -214,7 +212,8 @@ impl BacklogStore for FileParking {
     }
 
     async fn put_setting(&self, name: &str, value: &str) -> Result<(), ParkingError> {
-        let (name, value) = (name.to_owned(), value.to_owned());
+        let name = name.to_owned();
+        let value = value.to_owned();
         self.run(move |database| {
             database.expect_named()?;
             database.transact(|transaction| {

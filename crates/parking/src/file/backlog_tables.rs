@@ -59,7 +59,8 @@ impl<'a> BacklogTables<'a> {
 
     /// Applies each write whose condition holds, and returns which ones were applied.
     pub fn write(&mut self, writes: &[BacklogWrite]) -> Result<Vec<bool>, ParkingError> {
-        let (mut applied, mut differences) = (Vec::new(), BTreeMap::new());
+        let mut applied = Vec::new();
+        let mut differences = BTreeMap::new();
         for write in writes {
             if let Some(change) = &write.change {
                 if !self.change(change)? {

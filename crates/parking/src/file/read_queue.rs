@@ -80,7 +80,8 @@ mod tests {
         reason = "stands in for a read that blocks its thread"
     )]
     async fn few_reads_run_at_once_and_a_panic_affects_no_other_read() {
-        let (queue, running) = (ReadQueue::default(), Arc::new(AtomicUsize::new(0)));
+        let queue = ReadQueue::default();
+        let running = Arc::new(AtomicUsize::new(0));
         let reads = (0..50).map(|n| {
             let running = Arc::clone(&running);
             queue.run(move || {

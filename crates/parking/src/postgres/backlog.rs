@@ -184,7 +184,8 @@ async fn replace_progress(
     session: &Session<'_>,
     writes: &[&BacklogWrite],
 ) -> Result<(), ParkingError> {
-    let (mut effects, mut lists) = (Vec::<&str>::new(), Vec::new());
+    let mut effects = Vec::<&str>::new();
+    let mut lists = Vec::new();
     for (effect, done) in writes.iter().flat_map(|write| &write.progress) {
         effects.push(effect);
         lists.push(
@@ -227,9 +228,10 @@ impl PostgresParking {
         sql: &str,
         with: &[&dyn Parameter],
     ) -> Result<Vec<Row>, ParkingError> {
-        match self.has_backlog().await? {
-            true => self.read(sql, with).await,
-            false => Ok(Vec::new()),
+        if self.has_backlog().await? {
+            self.read(sql, with).await
+        } else {
+            Ok(Vec::new())
         }
     }
 
@@ -334,9 +336,11 @@ impl BacklogStore for PostgresParking {
         let all = "
             SELECT name, value, NULL AS events FROM {schema}.backlog_settings
             UNION ALL SELECT destination, tenant, events FROM {schema}.backlog_totals";
-        let (mut settings, mut totals) = (BTreeMap::new(), BTreeMap::new());
+        let mut settings = BTreeMap::new();
+        let mut totals = BTreeMap::new();
         for row in self.read(all, &[]).await? {
-            let (first, second) = (row.try_get(0)?, row.try_get(1)?);
+            let first = row.try_get(0)?;
+            let second = row.try_get(1)?;
             match row.try_get::<_, Option<i64>>(2)? {
                 Some(events) => drop(totals.insert((first, second), events.unsigned_abs())),
                 None => drop(settings.insert(first, second)),
@@ -355,10 +359,8 @@ impl BacklogStore for PostgresParking {
     }
 
     async fn remove_setting(&self, name: &str) -> Result<(), ParkingError> {
-        let (remove, session) = (
-            "DELETE FROM {schema}.backlog_settings WHERE name = $1",
-            self.begin().await?,
-        );
+        let remove = "DELETE FROM {schema}.backlog_settings WHERE name = $1";
+        let session = self.begin().await?;
         session.rows(remove, &[&name]).await?;
         Ok(session.commit(()).await?)
     }

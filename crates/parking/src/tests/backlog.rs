@@ -92,7 +92,8 @@ async fn totals(backlog: &Backlog) -> Vec<String> {
 }
 
 async fn entries_keep_their_order_and_the_record_ends_with_the_last(parking: &impl Parking) {
-    let (backlog, done) = (worker(parking), ["app".to_owned()]);
+    let backlog = worker(parking);
+    let done = ["app".to_owned()];
     let mut key = open(&backlog, "a", "app").await;
     for n in [2, 10, 9, 2] {
         key.add(&mut entry("a", n, NOW), Some(&done)).await.unwrap();
@@ -142,9 +143,11 @@ async fn entries_keep_their_order_and_the_record_ends_with_the_last(parking: &im
 }
 
 async fn a_stale_record_neither_loses_nor_repeats_an_entry(parking: &impl Parking) {
-    let (one, other) = (worker(parking), worker(parking));
+    let one = worker(parking);
+    let other = worker(parking);
     add(&one, "app", entry("a", 1, NOW)).await;
-    let (mut adder, mut drainer) = (open(&one, "a", "app").await, open(&other, "a", "app").await);
+    let mut adder = open(&one, "a", "app").await;
+    let mut drainer = open(&other, "a", "app").await;
     // The removal of the last entry comes first.
     assert_eq!(deliver_first(&mut drainer).await.unwrap(), "a1");
     adder.add(&mut entry("a", 2, NOW), None).await.unwrap();
@@ -181,7 +184,8 @@ async fn an_entry_that_is_handed_back_is_not_removed(parking: &impl Parking) {
 }
 
 async fn one_task_at_a_time_has_the_lease(parking: &impl Parking) {
-    let (backlog, mut new) = (worker(parking), entry("a", 1, AddReason::InAttempt));
+    let backlog = worker(parking);
+    let mut new = entry("a", 1, AddReason::InAttempt);
     let mut holder = open(&backlog, "a", "app").await;
     holder.add(&mut new, None).await.unwrap();
     let mut other = open(&backlog, "a", "app").await;
@@ -278,7 +282,8 @@ async fn a_parked_key_is_one_entry_for_all_of_its_destinations(parking: &impl Pa
     }
     add(&backlog, "three", entry("a", 1, NOW)).await;
     assert_eq!(ids(parking, "a").await, ["a0", "a1", "a1", "a2", "a2"]);
-    let (mut after, mut listed) = (None, Vec::new());
+    let mut after = None;
+    let mut listed = Vec::new();
     while let Some((group, key)) = parking.keys(after.as_deref(), 1).await.unwrap().pop() {
         listed.push(format!("{group} {}", key.events));
         after = Some(group);
@@ -336,13 +341,11 @@ async fn an_operator_changes_a_key_during_an_attempt(parking: &impl Parking) {
 
 async fn an_earlier_entry_takes_the_place_of_a_failing_one(parking: &impl Parking) {
     let backlog = worker(parking);
-    let (guarded, mut key) = (
-        |n, reason| NewEntry {
-            is_guarded: true,
-            ..entry("a", n, reason)
-        },
-        open(&backlog, "a", "app").await,
-    );
+    let guarded = |n, reason| NewEntry {
+        is_guarded: true,
+        ..entry("a", n, reason)
+    };
+    let mut key = open(&backlog, "a", "app").await;
     let mut third = guarded(3, AddReason::InAttempt);
     key.add(&mut third, None).await.unwrap();
     add(&backlog, "app", guarded(2, NOW)).await;
@@ -407,7 +410,8 @@ async fn pauses_are_stored_with_their_length(parking: &impl Parking) {
 /// One worker adds the events of several keys while two others deliver them.
 async fn concurrent_writers_agree_with_a_model(parking: &impl Parking) {
     const EVENTS: u64 = 60;
-    let (adder, mut random) = (worker(parking), fastrand::Rng::with_seed(71));
+    let adder = worker(parking);
+    let mut random = fastrand::Rng::with_seed(71);
     let events: Vec<_> = (0..EVENTS)
         .map(|n| (["a", "b", "c"][random.usize(..3)], n))
         .collect();
@@ -467,10 +471,8 @@ async fn a_database_has_no_backlog_until_its_migration_and_running_workers_keep_
     .await;
     let as_role =
         DatabaseSettings::from_url(&sql.url.replace("postgres@", &format!("{role}@"))).unwrap();
-    let (running, other) = (
-        PostgresParking::new(as_role.clone()),
-        PostgresParking::new(as_role),
-    );
+    let running = PostgresParking::new(as_role.clone());
+    let other = PostgresParking::new(as_role);
     let store = &*worker(&running).store;
     fill(&running, "old", 2).await;
     assert!(store.lookup("old", "").await.unwrap().may_be_parked);

@@ -25,7 +25,8 @@ async fn each_change_leaves_a_record_and_a_dry_run_none(parking: &impl Parking) 
         (CommandKind::Drop, None, &["a1", "a2"]),
     ];
     for (n, (what, expected, removed)) in steps.into_iter().enumerate() {
-        let (before, now) = (key(parking, "a").await, NOON + n as u64);
+        let before = key(parking, "a").await;
+        let now = NOON + n as u64;
         let mut command = Command {
             dry_run: true,
             rate: 5,

@@ -33,14 +33,10 @@ async fn keys_and_audit_records_of_earlier_releases_are_read() {
     drop(parking);
     let database = redb::Database::open(directory.path().join("parking.redb")).unwrap();
     let write = database.begin_write().unwrap();
-    let (keys, audit) = (
-        TableDefinition::<&str, &[u8]>::new("keys"),
-        TableDefinition::<u64, &[u8]>::new("audit"),
-    );
-    let (old_key, old_audit) = (
-        r#"{"state":"retry","since":7,"rate":5}"#,
-        r#"{"at":9,"keys":["a"],"what":"retry","who":"bob"}"#,
-    );
+    let keys = TableDefinition::<&str, &[u8]>::new("keys");
+    let audit = TableDefinition::<u64, &[u8]>::new("audit");
+    let old_key = r#"{"state":"retry","since":7,"rate":5}"#;
+    let old_audit = r#"{"at":9,"keys":["a"],"what":"retry","who":"bob"}"#;
     write
         .open_table(keys)
         .unwrap()

@@ -57,7 +57,8 @@ async fn an_event_that_comes_while_another_worker_unparks_its_key_is_stored_or_g
     other: P,
 ) {
     for n in 0..20 {
-        let (first, next) = (sample("a", "first", n), sample("a", "next", n + 100));
+        let first = sample("a", "first", n);
+        let next = sample("a", "next", n + 100);
         one.park(&failed(first.clone()), NOON).await.unwrap();
         let (unparked, followed) =
             tokio::join!(one.finish("a", &first.sequence), other.follow(&next, NOON));

@@ -92,7 +92,9 @@ impl<'a> Jws<'a> {
     pub fn read(token: &'a [u8]) -> Option<Self> {
         let token = std::str::from_utf8(token).ok()?;
         let mut parts = token.split('.');
-        let (head, payload, signature) = (parts.next()?, parts.next()?, parts.next()?);
+        let head = parts.next()?;
+        let payload = parts.next()?;
+        let signature = parts.next()?;
         let header = BASE64URL_NOPAD.decode(head.as_bytes()).ok()?;
         let header: JwsHeader = serde_json::from_slice(&header).ok()?;
         let is_one = parts.next().is_none() && header.crit.is_none();

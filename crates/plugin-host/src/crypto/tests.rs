@@ -189,8 +189,10 @@ fn every_published_signature_fits_and_none_with_a_bit_changed() {
     let other = "1SiA4o9hyqTCpIqC5V9HUakiiaeACeqfZTInDBbOir4=";
     for case in &all {
         let keys = [public(other).unwrap(), public(&case.key).unwrap()];
-        let (scheme, source) = (scheme(&case.scheme), &case.source);
-        let (mut message, mut signature) = (bytes(&case.message), bytes(&case.signature));
+        let scheme = scheme(&case.scheme);
+        let source = &case.source;
+        let mut message = bytes(&case.message);
+        let mut signature = bytes(&case.signature);
         let fits =
             |message: &[u8], signature: &[u8]| verify_signature(scheme, &keys, message, signature);
         assert_eq!(fits(&message, &signature), Some(1), "{source}");
@@ -211,7 +213,8 @@ fn a_signature_never_fits_under_another_scheme() {
     let all = published();
     for case in &all {
         let keys = [public(&case.key).unwrap()];
-        let (message, signature) = (bytes(&case.message), bytes(&case.signature));
+        let message = bytes(&case.message);
+        let signature = bytes(&case.signature);
         for other in all.iter().filter(|other| other.scheme != case.scheme) {
             let place = verify_signature(scheme(&other.scheme), &keys, &message, &signature);
             assert_eq!(place, None, "{} as {}", case.scheme, other.scheme);
@@ -228,7 +231,8 @@ fn a_public_key_is_refused_with_a_reason_that_never_shows_it() {
     };
     let of_length = |length| KeyError::Public(PublicKeyError::NoKey { length });
     let unsafe_key = |algorithm| KeyError::Public(PublicKeyError::Unsafe { algorithm });
-    let (ed25519, p256) = (PublicAlgorithm::Ed25519, PublicAlgorithm::EcdsaP256);
+    let ed25519 = PublicAlgorithm::Ed25519;
+    let p256 = PublicAlgorithm::EcdsaP256;
     let zeros = |bytes: usize| "00".repeat(bytes);
     assert_eq!(refused(KeyForm::Hex, &zeros(31), None), of_length(31));
     assert_eq!(refused(KeyForm::Hex, &zeros(64), None), of_length(64));
@@ -245,7 +249,8 @@ fn a_public_key_is_refused_with_a_reason_that_never_shows_it() {
         refused(KeyForm::Base64, RSA_1024, None),
         KeyError::Public(PublicKeyError::RsaSize { bits: 1024 })
     );
-    let (found, wanted) = (PublicAlgorithm::Rsa, ed25519);
+    let found = PublicAlgorithm::Rsa;
+    let wanted = ed25519;
     let all = published();
     let rsa = all.iter().find(|case| case.scheme.starts_with("rsa"));
     assert_eq!(

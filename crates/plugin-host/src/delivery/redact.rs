@@ -75,7 +75,8 @@ pub fn may_prove(name: &HeaderName) -> bool {
 /// Returns whether a header value contains one of the tokens, either verbatim or in base64.
 pub fn holds_token(value: &HeaderValue, tokens: &[CarriedSecret]) -> bool {
     let holds = |token: &CarriedSecret| {
-        let (value, token) = (value.as_bytes(), token.0.as_slice());
+        let value = value.as_bytes();
+        let token = token.0.as_slice();
         holds(value, token) || holds(value, BASE64.encode(token).as_bytes())
     };
     tokens.iter().any(holds)
@@ -157,7 +158,8 @@ fn json_texts(document: &[u8]) -> impl Iterator<Item = Range<usize>> {
     std::iter::from_fn(move || {
         loop {
             let start = from + memchr::memchr(b'"', &document[from..])? + 1;
-            let (mut end, mut has_escape) = (start, false);
+            let mut end = start;
+            let mut has_escape = false;
             while *document.get(end)? != b'"' {
                 let is_escape = document[end] == b'\\';
                 has_escape |= is_escape;

@@ -134,7 +134,8 @@ fn named(algorithms: &[String]) -> Result<Vec<JwsAlgorithm>, PluginFault> {
 /// Logs why a certificate chain was rejected, for example because the issuer changed its root.
 fn tell(setup: &SourceSetup, error: &CertificateError) {
     if let Some(line) = setup.line() {
-        let (source, left_out) = (&setup.label, line.left_out);
+        let source = &setup.label;
+        let left_out = line.left_out;
         tracing::info!(target: LOG_TARGET, source, %error, left_out, "a signature's certificate chain was refused");
     }
 }

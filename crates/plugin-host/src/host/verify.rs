@@ -354,7 +354,8 @@ impl<'a> NamedPublicKey<'a> {
                 }
                 Err(KeyLookupError::Refused(reason)) => {
                     if let Some(line) = setup.line() {
-                        let (source, left_out) = (&setup.label, line.left_out);
+                        let source = &setup.label;
+                        let left_out = line.left_out;
                         tracing::info!(target: LOG_TARGET, source, reason, left_out, "key by URL refused");
                     }
                     Ok(None)

@@ -76,9 +76,11 @@ impl HostPattern {
 /// Matches a path and query against a pattern. Each `*` first matches as little as possible, and only the most recent
 /// `*` is backtracked. The run time is linear in practice, and at worst the product of the two lengths.
 fn fits(pattern: &str, text: &str) -> bool {
-    let (pattern, text) = (pattern.as_bytes(), text.as_bytes());
+    let pattern = pattern.as_bytes();
+    let text = text.as_bytes();
     let query = pattern.iter().position(|b| *b == b'?');
-    let (mut p, mut t) = (0, 0);
+    let mut p = 0;
+    let mut t = 0;
     let mut last: Option<(usize, usize)> = None;
     while t < text.len() || p < pattern.len() {
         if p < pattern.len() && pattern[p] == b'*' {

@@ -96,7 +96,8 @@ impl RemoteKeys {
         let KeyOrigin::Keys(keys, lane) = &self.origin else {
             return Err(KeyLookupError::Refused("there is no key set".into()));
         };
-        let (url, kind) = (url.to_owned(), DocumentKind::KeySet);
+        let url = url.to_owned();
+        let kind = DocumentKind::KeySet;
         let wanted = DocumentKey { url, kind };
         let key = KeyRef {
             document: keys.look(lane, &wanted)?,
@@ -137,13 +138,14 @@ impl RemoteKeys {
         if has(&self.approved) && has(&self.named) {
             return Ok(());
         }
-        let what = match self
+        let what = if self
             .approved
             .iter()
             .any(|pattern| pattern.matches(&place.host))
         {
-            true => place.host + &place.path,
-            false => place.host,
+            place.host + &place.path
+        } else {
+            place.host
         };
         let reason = format!(
             "`key_hosts` does not allow {:?}",
@@ -157,7 +159,8 @@ impl RemoteKeys {
         let KeyOrigin::Keys(keys, lane) = &self.origin else {
             return;
         };
-        let (keys, lane) = (Arc::clone(keys), Arc::clone(lane));
+        let keys = Arc::clone(keys);
+        let lane = Arc::clone(lane);
         let fetching = tokio::spawn(async move { keys.fetch(&lane, &wanted).await });
         let _ = fetching.await;
     }

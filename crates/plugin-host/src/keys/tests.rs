@@ -100,7 +100,8 @@ impl KeyServer {
         let serving = Arc::clone(&server);
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
-                let (acceptor, server) = (acceptor.clone(), Arc::clone(&serving));
+                let acceptor = acceptor.clone();
+                let server = Arc::clone(&serving);
                 tokio::spawn(async move {
                     let Ok(mut stream) = acceptor.accept(stream).await else {
                         return;

@@ -17,9 +17,10 @@ use crate::{Explanation, SignedBody, SignedSegment, SourceSetup, VerifyRequest, 
 const FUEL: u64 = 300_000;
 /// Time limit for one diagnosis. The sender is waiting, and a CPU without SHA instructions needs 2.6 ms to use all the
 /// fuel. Debug builds get more time, because running the plugin again would already exceed the limit.
-const TIME: Duration = match cfg!(debug_assertions) {
-    true => Duration::from_secs(1),
-    false => Duration::from_micros(700),
+const TIME: Duration = if cfg!(debug_assertions) {
+    Duration::from_secs(1)
+} else {
+    Duration::from_micros(700)
 };
 /// Fuel cost of initializing and comparing one MAC.
 const EACH: usize = 1_500;
@@ -103,7 +104,8 @@ impl MismatchSearch<'_> {
     /// Returns a description of the change that makes this MAC match, if one is found.
     fn fits(&self, tried: &MacRequest<'_>) -> Option<String> {
         self.affords(EACH + 8 * tried.text.len()).then_some(())?;
-        let (keys, macs) = (self.setup.keys.get(tried.secret)?, tried.macs());
+        let keys = self.setup.keys.get(tried.secret)?;
+        let macs = tried.macs();
         tried
             .signatures()
             .into_iter()
@@ -115,9 +117,10 @@ impl MismatchSearch<'_> {
                     self.is_of(*mac, keys, (message, body), &signature)
                 };
                 let changes: Vec<_> = computed.iter().cloned().chain(read).collect();
-                match changes.is_empty() {
-                    true => self.by_one_change(tried, keys, fits),
-                    false => fits(keys, tried.message, self.body).then(|| changes.join(", ")),
+                if changes.is_empty() {
+                    self.by_one_change(tried, keys, fits)
+                } else {
+                    fits(keys, tried.message, self.body).then(|| changes.join(", "))
                 }
             })
     }
@@ -141,7 +144,8 @@ impl MismatchSearch<'_> {
         keys: &[Key],
         fits: impl Fn(&[Key], &[SignedSegment], &[u8]) -> bool,
     ) -> Option<String> {
-        let (message, body) = (tried.message, self.body);
+        let message = tried.message;
+        let body = self.body;
         let of_message = |(changed, message): (Option<String>, Vec<SignedSegment>)| {
             changed.filter(|_| fits(keys, &message, body))
         };
@@ -316,7 +320,8 @@ mod tests {
 
     #[test]
     fn the_search_ends_with_its_fuel() {
-        let (setup, body) = (setup(KeyForm::Raw, TEXT), vec![b'x'; 40_000]);
+        let setup = setup(KeyForm::Raw, TEXT);
+        let body = vec![b'x'; 40_000];
         // The empty body is the last body variant to be tried.
         let found = |body: &[u8]| fits(asked(b"", TEXT), &delivery(body), &setup);
         assert_eq!(found(&body[..1000]).as_deref(), Some("with an empty body"));
@@ -326,7 +331,8 @@ mod tests {
     #[test]
     #[allow(clippy::disallowed_methods, reason = "it is time that has to pass")]
     fn the_search_ends_with_its_time() {
-        let (delivery, setup) = (delivery(b"{}"), setup(KeyForm::Raw, TEXT));
+        let delivery = delivery(b"{}");
+        let setup = setup(KeyForm::Raw, TEXT);
         assert!(fits(asked(b"{}\n", TEXT), &delivery, &setup).is_some());
         let slowly = || {
             std::thread::sleep(TIME);

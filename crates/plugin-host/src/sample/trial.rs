@@ -121,7 +121,8 @@ fn lacks_key(obstacle: &SampleError, keyring: &Keyring) -> Option<String> {
             let Some(first) = keys.first() else {
                 return Some(missing(name));
             };
-            let (has, needs) = (first.algorithm(), kinds.first()?);
+            let has = first.algorithm();
+            let needs = kinds.first()?;
             let fits = keys.iter().any(|key| kinds.contains(&key.algorithm()));
             (!fits).then(|| {
                 format!("these options need an {needs} key, but `secrets.{name}` is an {has} key")

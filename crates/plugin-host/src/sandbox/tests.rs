@@ -232,7 +232,8 @@ fn lies() -> Vec<(&'static str, Guest)> {
     let respond = |status: u32, rest: &str| format!("(i32 1 {status} {rest})");
     let header = |name: &str, value: &str| {
         // The header's name and value are stored at 0x2028.
-        let (n, v) = (name.len(), value.len());
+        let n = name.len();
+        let v = value.len();
         let strings = hookgate_test_guests::string(format!("{name}{value}").as_bytes());
         let at = 0x2028 + n;
         lie(

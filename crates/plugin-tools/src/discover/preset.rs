@@ -76,10 +76,8 @@ impl FieldLocation {
 
 /// Returns the JSON of a preset called `name` that verifies requests like `request`.
 pub fn write(name: &str, request: &CapturedRequest, proof: &Proof) -> String {
-    let (id, kind) = (
-        place(request, &IDS, &ID_HEADERS),
-        place(request, &TYPES, &TYPE_HEADERS),
-    );
+    let id = place(request, &IDS, &ID_HEADERS);
+    let kind = place(request, &TYPES, &TYPE_HEADERS);
     let mut options = BTreeMap::new();
     for (option, place) in [("id", &id), ("type", &kind)] {
         options.extend(place.as_ref().map(|place| (option, place.locator())));

@@ -94,7 +94,8 @@ fn the_time_is_found_beside_the_signature_and_in_a_header_of_its_own() {
 #[test]
 fn ids_targets_digests_and_other_key_forms_are_found() {
     let encoded = "MDEyMzQ1Njc4OWFiY2RlZg==";
-    let (id, time) = ("msg_1", "1700000000");
+    let id = "msg_1";
+    let time = "1700000000";
     let signed = hmac(
         Hash::Sha256,
         b"0123456789abcdef",

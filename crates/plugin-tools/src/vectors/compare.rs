@@ -17,9 +17,10 @@ pub(super) fn hold_to_tolerance(vector: &Vector, verdict: Verdict) -> Verdict {
     let now = now.saturating_mul(1000);
     let signed = event.signed_at.unwrap_or(now);
     let source = vector.configured();
-    let (most, direction) = match signed > now {
-        true => (source.map(|it| it.max_future), "ahead"),
-        false => (source.map(|it| it.max_age), "ago"),
+    let (most, direction) = if signed > now {
+        (source.map(|it| it.max_future), "ahead")
+    } else {
+        (source.map(|it| it.max_age), "ago")
     };
     let away = Duration::from_millis(signed.abs_diff(now));
     if away <= most.unwrap_or(TOLERANCE) {

@@ -65,7 +65,9 @@ fn fitting(
     vector: &Vector,
 ) -> Vec<Vec<String>> {
     let mut found = Vec::new();
-    let (signatures, macs, bodies) = (tried.signatures(), tried.macs(), bodies(vector));
+    let signatures = tried.signatures();
+    let macs = tried.macs();
+    let bodies = bodies(vector);
     let configured = vector.configured().into_iter().flat_map(|it| &it.secrets);
     let secrets = vector.secrets.iter().map(String::as_bytes);
     let secrets = secrets.chain(configured.map(SecretValue::expose));
@@ -158,11 +160,10 @@ mod tests {
         let hex = |bytes: &[u8]| String::from_utf8(Encoding::Hex.encode(bytes)).unwrap();
         let vector = r#"{"provider":"p","scheme":"s","expect":"valid","body":"{ \"a\": 1 }\n",
             "secrets":["30313233343536373839616263646566"]}"#;
-        let (raw, decoded) = (
-            b"30313233343536373839616263646566".as_slice(),
-            b"0123456789abcdef".as_slice(),
-        );
-        let (body, alone) = ("{ \"a\": 1 }\n", [SignedSegment::Body]);
+        let raw = b"30313233343536373839616263646566".as_slice();
+        let decoded = b"0123456789abcdef".as_slice();
+        let body = "{ \"a\": 1 }\n";
+        let alone = [SignedSegment::Body];
         let text = hex(&mac(Hash::Sha256, decoded, body));
         assert_eq!(
             tried(KeyForm::Raw, &text, &alone, vector),

@@ -67,9 +67,10 @@ pub fn files(path: &Path) -> Result<Vec<PathBuf>, VectorsError> {
             .is_some_and(|it| it.eq_ignore_ascii_case("json"))
     });
     files.sort();
-    match files.is_empty() {
-        true => Err(VectorsError::Empty(path.into())),
-        false => Ok(files),
+    if files.is_empty() {
+        Err(VectorsError::Empty(path.into()))
+    } else {
+        Ok(files)
     }
 }
 

@@ -15,10 +15,8 @@ type Identity = CertifiedIssuer<'static, KeyPair>;
 /// Creates a certificate. Without an issuer it is self-signed and marked as an authority, as `openssl req -x509` does.
 fn identity(common_name: &str, names: &[&str], issuer: Option<&Identity>) -> Identity {
     let names: Vec<_> = names.iter().map(ToString::to_string).collect();
-    let (mut params, key) = (
-        CertificateParams::new(names).unwrap(),
-        KeyPair::generate().unwrap(),
-    );
+    let mut params = CertificateParams::new(names).unwrap();
+    let key = KeyPair::generate().unwrap();
     params
         .distinguished_name
         .push(DnType::CommonName, common_name);
@@ -30,7 +28,8 @@ fn identity(common_name: &str, names: &[&str], issuer: Option<&Identity>) -> Ide
 }
 
 fn server(identity: &Identity, settings: &str, more: &[(&str, &str)]) -> Postgres {
-    let (certificate, key) = (identity.pem(), identity.key().serialize_pem());
+    let certificate = identity.pem();
+    let key = identity.key().serialize_pem();
     let files = [
         &[("server.crt", &*certificate), ("server.key", &*key)],
         more,
@@ -58,10 +57,8 @@ async fn psql_connects(url: &str, directory: &Path) -> bool {
 
 #[tokio::test]
 async fn each_sslmode_accepts_the_certificates_that_psql_accepts() {
-    let (authority, directory) = (
-        identity("authority", &[], None),
-        tempfile::tempdir().unwrap(),
-    );
+    let authority = identity("authority", &[], None);
+    let directory = tempfile::tempdir().unwrap();
     let write = |name, identity: &Identity| {
         std::fs::write(directory.path().join(name), identity.pem()).unwrap();
     };
@@ -119,10 +116,8 @@ async fn each_sslmode_accepts_the_certificates_that_psql_accepts() {
 
 #[tokio::test]
 async fn a_client_certificate_is_presented() {
-    let (authority, directory) = (
-        identity("localhost", &[], None),
-        tempfile::tempdir().unwrap(),
-    );
+    let authority = identity("localhost", &[], None);
+    let directory = tempfile::tempdir().unwrap();
     let server = server(
         &authority,
         "ssl_ca_file = 'ca.crt'",
@@ -160,10 +155,8 @@ async fn a_direct_connection_starts_with_tls_and_names_its_protocol() {
         .with_single_cert(vec![certificate.der().clone()], key)
         .unwrap();
     config.alpn_protocols = vec![b"postgresql".to_vec()];
-    let (listener, port) = (
-        TcpListener::bind("127.0.0.1:0").await.unwrap(),
-        Postgres::shared().port(),
-    );
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let port = Postgres::shared().port();
     let url = Postgres::shared().database().await.unwrap().url;
     let url = url.replace(
         &format!("127.0.0.1:{port}"),

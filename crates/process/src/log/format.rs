@@ -74,7 +74,8 @@ where
         event.record(&mut FieldVisitor(&mut fields));
         let mut timestamp = String::new();
         SystemTime.format_time(&mut Writer::new(&mut timestamp))?;
-        let (level, target) = (event.metadata().level().as_str(), event.metadata().target());
+        let level = event.metadata().level().as_str();
+        let target = event.metadata().target();
         let line = json!({
             "timestamp": timestamp, "level": level, "fields": fields, "target": target,
         });
@@ -89,9 +90,12 @@ fn escape_controls(line: &str) -> Cow<'_, str> {
     if !line.contains(is_obeyed) {
         return line.into();
     }
-    let escaped = |c: char| match is_obeyed(c) {
-        true => format!("\\u{:04x}", u32::from(c)),
-        false => c.to_string(),
+    let escaped = |c: char| {
+        if is_obeyed(c) {
+            format!("\\u{:04x}", u32::from(c))
+        } else {
+            c.to_string()
+        }
     };
     line.chars().map(escaped).collect()
 }

@@ -67,7 +67,8 @@ fn inspect(control: &ControlSettings) -> Result<Vec<Problem>, ControlError> {
     let Some(store) = ControlStore::open_existing(&control.location)? else {
         return Ok(Vec::new());
     };
-    let (mut problems, at) = (Vec::new(), || KeyPath::new(&["api", "encryption_keys"]));
+    let mut problems = Vec::new();
+    let at = || KeyPath::new(&["api", "encryption_keys"]);
     for (id, tenants) in store.tenants_by_key()? {
         match control.keys.ids().position(|known| known == id) {
             Some(0) => {}

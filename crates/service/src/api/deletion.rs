@@ -49,19 +49,16 @@ fn has_private_data(settings: &Settings) -> bool {
 
 /// Finishes deletions. Never returns.
 pub(super) async fn run(api: &ApiService, gateway: &Gateway<Backends>) {
-    let (outage, mut purged) = (OutageLog::new(Arc::clone(&gateway.clock)), HashSet::new());
+    let outage = OutageLog::new(Arc::clone(&gateway.clock));
+    let mut purged = HashSet::new();
     let mut recent = RecentDeletions::default();
     loop {
         sleep(TICK).await;
-        let (now, repeats) = (
-            gateway.clock.wall_ms(),
-            has_private_data(&api.host.context.load().active.loaded.settings),
-        );
+        let now = gateway.clock.wall_ms();
+        let repeats = has_private_data(&api.host.context.load().active.loaded.settings);
         for deletion in api.follower.deletions(now) {
-            let (tenant, id) = (
-                &deletion.tenant,
-                (deletion.tenant.clone(), deletion.reserved_until),
-            );
+            let tenant = &deletion.tenant;
+            let id = (deletion.tenant.clone(), deletion.reserved_until);
             if !recent.has_settled(tenant, deletion.updated_at, &*gateway.clock)
                 || (deletion.is_finished && !repeats)
                 || purged.contains(&id)
@@ -93,7 +90,9 @@ async fn purge(
     gateway: &Gateway<Backends>,
     deletion: &Deletion,
 ) -> Result<bool, Box<dyn Error + Send + Sync>> {
-    let (host, slot, tenant) = (&api.host, api.host.worker.upgrade(), &deletion.tenant);
+    let host = &api.host;
+    let slot = api.host.worker.upgrade();
+    let tenant = &deletion.tenant;
     // The file may have taken the name since, and its tenant's data must stay.
     if !host.settings().file_tenants.contains_key(tenant) {
         let is_empty = match slot.as_deref().and_then(OnceLock::get) {
@@ -127,7 +126,8 @@ async fn purge(
             Err(error) => return Err(error.into()),
         }
     }
-    let (handler, name) = (Arc::clone(&api.handler), tenant.clone());
+    let handler = Arc::clone(&api.handler);
+    let name = tenant.clone();
     tokio::task::spawn_blocking(move || handler.finish_deletion(&name)).await??;
     Ok(true)
 }

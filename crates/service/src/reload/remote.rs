@@ -80,7 +80,8 @@ impl AwsRefresher {
 
     /// Applies the secrets whose values have changed, and returns whether there were any.
     pub(super) fn rotate(&mut self, to: &Reloader) -> bool {
-        let (changed, live) = (self.fetched.secrets.take_changed(), to.live.load_full());
+        let changed = self.fetched.secrets.take_changed();
+        let live = to.live.load_full();
         let is_changed = |at: &SecretRef| at.at_aws().is_some_and(|at| changed.contains(at));
         let settings = &live.loaded.settings;
         let users = settings.sources.iter();
@@ -135,8 +136,10 @@ impl AwsRefresher {
         if users.is_empty() {
             return;
         }
-        let (telemetry, before) = (&to.gateway.telemetry, to.gateway.tenants.load().of_file());
-        let (loaded, keys) = (&live.loaded, live.keys.as_ref());
+        let telemetry = &to.gateway.telemetry;
+        let before = to.gateway.tenants.load().of_file();
+        let loaded = &live.loaded;
+        let keys = live.keys.as_ref();
         let previous = PreviousSources::new(&loaded.settings.sources, &before);
         let context = SourceContext { keys, telemetry };
         let (renewed, _) = loaded.tenants_after(&previous, &live.registry, &self.fetched, &context);

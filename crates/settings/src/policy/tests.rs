@@ -23,7 +23,8 @@ fn resolved(says: &str) -> SourcePolicy {
 
 /// Returns the severity and key of each problem.
 fn found(source: &SourceSettings, says: &str) -> Vec<String> {
-    let (provider, timing) = (provider(says), Timing::default());
+    let provider = provider(says);
+    let timing = Timing::default();
     let policy = policy(source, &provider, &timing);
     let problems = check(source, &policy, &provider, &timing);
     problems

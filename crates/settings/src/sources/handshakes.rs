@@ -25,7 +25,8 @@ pub(super) fn check(
     let mut warn = |option: &str, what: &str, hint: &str| {
         problems.push(Problem::warning(path.then("options").then(option), what).hint(hint));
     };
-    let (challenge, conditions) = (value("challenge"), value("challenge_if"));
+    let challenge = value("challenge");
+    let conditions = value("challenge_if");
     let echoes = value("answer").contains("{challenge}") || value("answer").contains("{mac}");
     // An empty `challenge` is the way to disable a preset's handshake, so only a missing one is a mistake.
     if echoes && !options.contains_key("challenge") {

@@ -86,9 +86,10 @@ pub(super) fn bad_ones(
             None => option.description.clone(),
         };
         let is_needed = option.required || option.essential || (option.name == "id" && needs_id);
-        let problem = match is_needed && !option.grammar.has_sound_alternative(value) {
-            true => Problem::error(path, wrong.to_string()),
-            false => Problem::warning(path, wrong.to_string()),
+        let problem = if is_needed && !option.grammar.has_sound_alternative(value) {
+            Problem::error(path, wrong.to_string())
+        } else {
+            Problem::warning(path, wrong.to_string())
         };
         Some(problem.hint(hint))
     });

@@ -17,10 +17,10 @@ pub(super) fn apply(
     manifest: &Manifest,
     settings: &Settings,
 ) -> Vec<Problem> {
-    let (has_store, http) = (settings.payloads.is_some(), &settings.http);
-    let (largest, at) = (MAX_LARGE_BODY.min(http.memory_budget / 2), |key| {
-        source.path().then(key)
-    });
+    let has_store = settings.payloads.is_some();
+    let http = &settings.http;
+    let largest = MAX_LARGE_BODY.min(http.memory_budget / 2);
+    let at = |key| source.path().then(key);
     let documented = manifest
         .max_body_bytes
         .map(|bytes| bytes.min(largest))

@@ -62,7 +62,8 @@ impl PluginCatalog for Registry {
 fn withheld(name: &str, why: Option<UnavailableReason<'_>>) -> String {
     match why {
         Some(UnavailableReason::File(refused)) => {
-            let (file, reason) = (refused.path.display(), refused.reason.to_string());
+            let file = refused.path.display();
+            let reason = refused.reason.to_string();
             let reason = reason.lines().next().unwrap_or_default();
             format!(
                 "{file} overrides the built-in `{name}`, but failed to load ({reason}): fix or remove the file"
@@ -92,7 +93,8 @@ impl LoadedConfig {
 
     /// Like [`Self::plugins`], but reuses the plugins that are already compiled in `before`.
     pub fn plugins_after(&self, sandbox: &Sandbox, before: &Registry) -> (Registry, Problems) {
-        let (directory, pins) = (&self.settings.plugin_directory, &self.settings.pins);
+        let directory = &self.settings.plugin_directory;
+        let pins = &self.settings.pins;
         let loader = Loader {
             sandbox,
             pins,
@@ -157,7 +159,8 @@ fn plugin_problems(directory: &Path, registry: Result<&Registry, &std::io::Error
         .filter(|manifest| !manifest.unknown.is_empty())
         .map(|manifest| {
             let keys: Vec<_> = manifest.unknown.keys().map(String::as_str).collect();
-            let (name, keys) = (&manifest.name, keys.join(", "));
+            let name = &manifest.name;
+            let keys = keys.join(", ");
             Problem::warning(
                 path.clone(),
                 format!(

@@ -80,7 +80,8 @@ pub(super) fn read(
     path: &KeyPath,
     problems: &mut Vec<Problem>,
 ) -> SourceSecrets {
-    let (mut keys, mut oddities) = (manifest.keyring(), Vec::new());
+    let mut keys = manifest.keyring();
+    let mut oddities = Vec::new();
     let mut digest = ValueDigest::new();
     for (name, refs) in source.secrets.entries() {
         let Some(spec) = manifest.secret(name) else {
@@ -90,7 +91,8 @@ pub(super) fn read(
         let other_form = spec
             .other_form
             .filter(|_| !source.key_forms.contains_key(name));
-        let (mut values, mut with_newlines) = (Vec::new(), Vec::new());
+        let mut values = Vec::new();
+        let mut with_newlines = Vec::new();
         for at in refs {
             let path = path.then("secrets").then(name);
             let mut value = match at.read(environment) {
@@ -174,10 +176,11 @@ fn is_document(form: KeyForm) -> bool {
 }
 
 fn oddity(value: &SecretValue, form: KeyForm) -> Option<SecretWarning> {
-    let what = match is_document(form) {
+    let what = if is_document(form) {
         // Ignore whitespace around a PEM or JWK document, including its final line ending.
-        true => SecretValue::new(value.expose().trim_ascii().to_vec()).oddity(),
-        false => value.oddity(),
+        SecretValue::new(value.expose().trim_ascii().to_vec()).oddity()
+    } else {
+        value.oddity()
     };
     let hint = "store only the secret itself, for example with `printf %s \"$SECRET\"`";
     let has_version = form != KeyForm::Whsec && value.expose().starts_with(b"v1,whsec_");

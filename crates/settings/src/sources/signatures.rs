@@ -45,9 +45,10 @@ pub(super) fn check(
             .all(|secret| secret.kind == SecretKind::Token);
     // The options of a generic plugin decide whether a time is signed, except that a JWT has its own expiry.
     let declares = |name| manifest.options.iter().any(|option| option.name == name);
-    let has_timestamp = match declares("timestamp") {
-        true => is_set("timestamp") || declares("algorithms"),
-        false => ProviderFacts::of(manifest).signs_time(),
+    let has_timestamp = if declares("timestamp") {
+        is_set("timestamp") || declares("algorithms")
+    } else {
+        ProviderFacts::of(manifest).signs_time()
     };
     let verify_ours = "remove this key, and make the application verify the signature of the destination's `secrets`";
     let (what, hint) = if is_token_only {

@@ -44,7 +44,8 @@ impl PassedTrials {
 impl TrialInputs {
     /// Returns `None` if the result may depend on anything else, such as a token, a public key or a URL.
     fn of(source: &SourceSettings, ready: &ReadySource) -> Option<Self> {
-        let (setup, specs) = (&ready.setup, &ready.plugin.manifest().secrets);
+        let setup = &ready.setup;
+        let specs = &ready.plugin.manifest().secrets;
         let has_only_macs = specs.iter().all(|spec| {
             matches!(spec.kind, SecretKind::Mac) || !source.secrets.contains_key(&spec.name)
         });

@@ -33,7 +33,8 @@ fn world(text: &str) -> World {
 
 /// Reloads from one environment to another, and returns the names of the sources that were kept.
 fn kept(before: &World, after: &World, plugins: &impl PluginCatalog) -> String {
-    let (loaded, telemetry) = (before.load().unwrap(), &Telemetry::default());
+    let loaded = before.load().unwrap();
+    let telemetry = &Telemetry::default();
     let (old, _) = loaded.tenants(plugins, before, telemetry, None);
     let previous = PreviousSources::new(&loaded.settings.sources, &old);
     let context = SourceContext {

@@ -26,9 +26,10 @@ impl Plugin for TriedPlugin {
 
     fn try_out(&self, setup: &Arc<SourceSetup>) -> TrialResult {
         self.tried.lock().unwrap().push(setup.label.clone());
-        match setup.options.contains_key("bad") {
-            true => TrialResult::Misconfigured("bad is set".into()),
-            false => TrialResult::Fits,
+        if setup.options.contains_key("bad") {
+            TrialResult::Misconfigured("bad is set".into())
+        } else {
+            TrialResult::Fits
         }
     }
 }

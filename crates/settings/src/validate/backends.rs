@@ -18,7 +18,8 @@ pub(super) fn backend(
     directory: &Path,
     problems: &mut Problems,
 ) -> BackendSettings {
-    let (store, queue) = (&config.store, &config.queue);
+    let store = &config.store;
+    let queue = &config.queue;
     let kind = |section| KeyPath::new(&[section, "kind"]);
     let both_embedded = store.kind.is_embedded() && queue.kind.is_embedded();
     for (section, is_memory) in [
@@ -131,7 +132,9 @@ pub(super) fn store_ttl(config: &Config, timing: &Timing, problems: &mut Problem
     if let Ttl::Fixed(ttl) = config.store.claim_ttl
         && ttl < least
     {
-        let (ttl, window, longest) = (shown(ttl), shown(timing.window), shown(MAX_LEASE));
+        let ttl = shown(ttl);
+        let window = shown(timing.window);
+        let longest = shown(MAX_LEASE);
         let what = format!(
             "{ttl} is too short: claims must last for at least the queue's deduplication window ({window}) plus one \
              lease ({longest})"

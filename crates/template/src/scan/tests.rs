@@ -17,7 +17,8 @@ fn assert_same_verdict(text: &str) {
     let is_container = text.trim_start().starts_with(['{', '[']);
     let mut found = Vec::new();
     let scanned = for_each_entry(text, |entry| {
-        let (name, value) = (&text[entry.name], &text[entry.value]);
+        let name = &text[entry.name];
+        let value = &text[entry.value];
         assert_eq!(
             (entry.is_escaped, value),
             (name.contains('\\'), value.trim())
@@ -44,7 +45,8 @@ fn every_change_of_one_character_gets_the_verdict_of_serde_json() {
     for sample in SAMPLES {
         validate(sample).unwrap();
         for (at, old) in sample.char_indices() {
-            let (before, after) = (&sample[..at], &sample[at + old.len_utf8()..]);
+            let before = &sample[..at];
+            let after = &sample[at + old.len_utf8()..];
             assert_same_verdict(before);
             assert_same_verdict(&format!("{before}{after}"));
             // Some bytes of the last three differ from special ones only in their high bit.

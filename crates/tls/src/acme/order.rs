@@ -99,9 +99,8 @@ async fn new_order(settings: &AcmeSettings, client: AcmeClient) -> Result<Order,
         .cloned()
         .map(Identifier::Dns)
         .collect();
-    let (order, builder) = (NewOrder::new(&identifiers), || {
-        Account::builder_with_http(Box::new(client.clone()))
-    });
+    let order = NewOrder::new(&identifiers);
+    let builder = || Account::builder_with_http(Box::new(client.clone()));
     let stored = storage::read(storage::account_path(settings)).await;
     if let Some(credentials) = stored.and_then(|json| serde_json::from_slice(&json).ok()) {
         let is_about_account =
@@ -142,10 +141,8 @@ async fn new_order(settings: &AcmeSettings, client: AcmeClient) -> Result<Order,
 
 /// Returns the self-signed certificate that responds to a challenge.
 fn challenge_response(domain: &str, digest: &[u8]) -> Result<Arc<CertifiedKey>, AcmeError> {
-    let (key, mut parameters) = (
-        KeyPair::generate()?,
-        CertificateParams::new([domain.to_owned()])?,
-    );
+    let key = KeyPair::generate()?;
+    let mut parameters = CertificateParams::new([domain.to_owned()])?;
     parameters
         .custom_extensions
         .push(CustomExtension::new_acme_identifier(digest));

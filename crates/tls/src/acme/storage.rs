@@ -44,7 +44,8 @@ pub(super) async fn write(path: PathBuf, text: Zeroizing<String>) -> Result<(), 
 }
 
 fn replace(path: &Path, text: &str) -> io::Result<()> {
-    let (directory, temporary) = (path.with_file_name(""), path.with_extension("tmp"));
+    let directory = path.with_file_name("");
+    let temporary = path.with_extension("tmp");
     create_private_directory(&directory)?;
     let mut file = File::options()
         .write(true)

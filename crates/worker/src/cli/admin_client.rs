@@ -78,8 +78,9 @@ pub(super) fn forward(
     // `/healthz` needs no token, and an outage of its secret store must not make a healthy worker fail its check.
     let endpoint = file.endpoint(path != "/healthz")?;
     let (status, says) = runtime()?.block_on(ask(&endpoint, method, path, body.into(), SOON))?;
-    match status.is_success() {
-        true => out.write_all(&says).map_err(failed),
-        false => Err(failed(String::from_utf8_lossy(&says))),
+    if status.is_success() {
+        out.write_all(&says).map_err(failed)
+    } else {
+        Err(failed(String::from_utf8_lossy(&says)))
     }
 }

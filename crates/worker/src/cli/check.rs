@@ -44,7 +44,8 @@ pub(super) fn run(
 }
 
 fn check_backends(loaded: Loaded<Program>) -> Result<Problems, CommandError> {
-    let (runtime, mut problems) = (runtime()?, loaded.problems);
+    let runtime = runtime()?;
+    let mut problems = loaded.problems;
     problems.add_all(match &loaded.settings {
         Program::Worker(worker) => {
             let mut found = runtime.block_on(worker.plan.check_remote(&worker.queues, "queue"));

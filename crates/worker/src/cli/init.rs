@@ -39,11 +39,12 @@ pub(super) fn run(config: &Path, out: &mut dyn Write) -> Result<(), CommandError
     for file in starter::write(config, &text, &[("app.key", &secret)]).map_err(failed)? {
         writeln!(out, "{file}").map_err(failed)?;
     }
-    let queue = match is_known {
-        true => String::new(),
-        false => format!(
+    let queue = if is_known {
+        String::new()
+    } else {
+        format!(
             "set your queue in [queue] (no {GATEWAY} in the same directory has a queue to consume), and\n  "
-        ),
+        )
     };
     writeln!(
         out,

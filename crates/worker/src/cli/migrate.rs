@@ -71,9 +71,10 @@ impl MigrateOptions {
             None => configured(self.revert)?,
         };
         runtime()?.block_on(async {
-            match self.revert {
-                true => revert(targets, out).await,
-                false => migrate(targets, out).await,
+            if self.revert {
+                revert(targets, out).await
+            } else {
+                migrate(targets, out).await
             }
         })
     }

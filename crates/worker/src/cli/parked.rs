@@ -171,9 +171,10 @@ pub struct RetryArgs<L: WorkerLocator> {
 
 /// Parses the value of `--who` or `--reason`.
 pub fn note(text: &str) -> Result<String, String> {
-    match text.len() <= MAX_NOTE {
-        true => Ok(text.to_owned()),
-        false => Err(format!("the text must not exceed {MAX_NOTE} bytes")),
+    if text.len() <= MAX_NOTE {
+        Ok(text.to_owned())
+    } else {
+        Err(format!("the text must not exceed {MAX_NOTE} bytes"))
     }
 }
 
@@ -296,10 +297,8 @@ impl<L: WorkerLocator> ParkedCommand<L> {
         };
         // Close the store before printing, because a pager can block the output indefinitely.
         let result = runtime()?.block_on(async {
-            let (store, history) = (
-                ParkingAccess::open(&common.config, command.changes()).await?,
-                Recorder::default(),
-            );
+            let store = ParkingAccess::open(&common.config, command.changes()).await?;
+            let history = Recorder::default();
             if command.removes() && matches!(store, ParkingAccess::Store(_)) {
                 match store::outside_runtime(|| common.config.history()) {
                     Ok(Some(settings)) => history.attach(settings.location),
@@ -354,9 +353,12 @@ impl<L: WorkerLocator> CommonArgs<L> {
         result: &DetailedReport,
         out: &mut dyn Write,
     ) -> Result<(), CommandError> {
-        print::to(out, |out| match self.json {
-            true => print::json(result, out),
-            false => print::report(command, &result.report, &result.skipped, out),
+        print::to(out, |out| {
+            if self.json {
+                print::json(result, out)
+            } else {
+                print::report(command, &result.report, &result.skipped, out)
+            }
         })
     }
 
@@ -368,9 +370,12 @@ impl<L: WorkerLocator> CommonArgs<L> {
                 .await
         };
         let records = runtime()?.block_on(read)?;
-        print::to(out, |out| match self.json {
-            true => print::json(&serde_json::json!({ "records": records }), out),
-            false => print::audit(&records, limit, out),
+        print::to(out, |out| {
+            if self.json {
+                print::json(&serde_json::json!({ "records": records }), out)
+            } else {
+                print::audit(&records, limit, out)
+            }
         })
     }
 }

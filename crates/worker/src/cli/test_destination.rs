@@ -85,14 +85,12 @@ fn send_sample(
     reshaper: Option<&Reshaper>,
     out: &mut dyn Write,
 ) -> Result<(), CommandError> {
-    let (id, signed) = (
-        sample::new_id(),
-        if http.is_signed() {
-            "signed"
-        } else {
-            "unsigned"
-        },
-    );
+    let id = sample::new_id();
+    let signed = if http.is_signed() {
+        "signed"
+    } else {
+        "unsigned"
+    };
     writeln!(out, "sending the {signed} event {id} to {}", http.origin()).map_err(failed)?;
     let runtime = runtime()?;
     let result = runtime.block_on(sample::send(http, reshaper, &id));
@@ -104,10 +102,8 @@ fn send_sample(
         consequence,
     }) = result.failure
     else {
-        let (status, elapsed) = (
-            result.status.unwrap_or_default(),
-            result.elapsed.as_millis(),
-        );
+        let status = result.status.unwrap_or_default();
+        let elapsed = result.elapsed.as_millis();
         return writeln!(out, "ok: {status} in {elapsed} ms").map_err(failed);
     };
     Err(failed(format!(

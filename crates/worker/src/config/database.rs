@@ -19,9 +19,10 @@ pub(super) fn named(
 ) -> Option<DatabaseSettings> {
     let Some(written) = file.databases.get(name) else {
         // Do not print the name, because the user may have written a URL with a password here.
-        let hint = match file.databases.is_empty() || name.contains(':') {
-            true => "set the URL as `url` in [databases.NAME], and write that NAME here".into(),
-            false => nearest_of_few(name, "databases", file.databases.keys().map(String::as_str)),
+        let hint = if file.databases.is_empty() || name.contains(':') {
+            "set the URL as `url` in [databases.NAME], and write that NAME here".into()
+        } else {
+            nearest_of_few(name, "databases", file.databases.keys().map(String::as_str))
         };
         loader.error(at, format!("there is no such database\nhint: {hint}"));
         return None;

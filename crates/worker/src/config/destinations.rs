@@ -24,13 +24,16 @@ pub(super) fn read(
     Destinations<ConfiguredDestination>,
     BTreeMap<String, Declaration>,
 ) {
-    let (mut destinations, mut declarations) = (Destinations::new(), BTreeMap::new());
+    let mut destinations = Destinations::new();
+    let mut declarations = BTreeMap::new();
     for declared in file.all_destinations() {
-        let (written, earlier) = (declared.written, loader.first_error.take());
+        let written = declared.written;
+        let earlier = loader.first_error.take();
         loader.fingerprint = Fingerprint::default();
         let built = build(file, &declared, loader);
         let reshaper = reshape::read(file, written, &declared.at, loader);
-        let (error, mut fingerprint) = (loader.first_error.clone(), take(&mut loader.fingerprint));
+        let error = loader.first_error.clone();
+        let mut fingerprint = take(&mut loader.fingerprint);
         loader.first_error = earlier.or_else(|| error.clone());
         let database = written
             .database

@@ -199,7 +199,8 @@ pub(crate) fn history_section(path: &Path) -> Option<String> {
             .filter(|path| path.is_relative())?
             .to_str()?,
     );
-    let (retention, size) = (history.retention.as_secs(), history.max_size.0);
+    let retention = history.retention.as_secs();
+    let size = history.max_size.0;
     let retention = if retention % 86_400 == 0 {
         format!("{}days", retention / 86_400)
     } else {
@@ -298,10 +299,8 @@ pub(crate) fn load_with(
                 _ => "--to",
             }])
         };
-        let (written, backoff) = (
-            written(to, request, &flag("secrets"), loader),
-            Backoff::default(),
-        );
+        let written = written(to, request, &flag("secrets"), loader);
+        let backoff = Backoff::default();
         let destination = if hookgate_postgres::is_url(to.url) {
             let database = loader.take(&flag("url"), database::of_flag(to.url));
             destination::postgres((NAME, &written), database, backoff.attempts, flag, loader)
@@ -418,7 +417,8 @@ fn listener(
             "the worker cannot find a gateway that listens on port 0\nhint: set a fixed port, such as 9324",
         );
     }
-    let (at, keys) = (at.then("access_keys"), &listen.access_keys);
+    let at = at.then("access_keys");
+    let keys = &listen.access_keys;
     let readable = keys.iter().find(|(_, place)| {
         place
             .below(loader.directory)

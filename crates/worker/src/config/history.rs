@@ -23,9 +23,8 @@ fn retention(written: &History) -> Retention {
 
 /// Returns `None` if there is no such section, or if a secret of its database is unusable or skipped.
 pub(super) fn read(file: &File, loader: &mut Loader<'_>) -> Option<HistorySettings> {
-    let (written, at) = (file.history.as_ref()?, |key| {
-        KeyPath::new(&["history", key])
-    });
+    let written = file.history.as_ref()?;
+    let at = |key| KeyPath::new(&["history", key]);
     loader.refuse(at("retention"), bounds::not_zero(&written.retention));
     loader.refuse(
         at("max_size"),

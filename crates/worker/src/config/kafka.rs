@@ -24,13 +24,15 @@ pub(super) fn read(
     at: &KeyPath,
     loader: &mut Loader<'_>,
 ) -> Option<Kafka> {
-    let brokers: Result<Vec<BrokerAddress>, &str> = match table.brokers.is_empty() {
-        true => Err(REQUIRED),
-        false => table.brokers.iter().map(|text| text.parse()).collect(),
+    let brokers: Result<Vec<BrokerAddress>, &str> = if table.brokers.is_empty() {
+        Err(REQUIRED)
+    } else {
+        table.brokers.iter().map(|text| text.parse()).collect()
     };
     let brokers = loader.take(&at.then("brokers"), brokers);
     let topic = loader.take(&at.then("topic"), topic(table.topic.as_deref()));
-    let (tls, sasl) = (tls(table, at, loader), sasl(table, at, loader));
+    let tls = tls(table, at, loader);
+    let sasl = sasl(table, at, loader);
     let settings = ProducerSettings {
         brokers: brokers?,
         topic: topic?,
@@ -110,8 +112,9 @@ fn sasl(table: &KafkaTable, at: &KeyPath, loader: &mut Loader<'_>) -> Option<Cre
 }
 
 fn check_text(text: &[u8]) -> Result<(), &'static str> {
-    match text.is_empty() || text.iter().any(u8::is_ascii_control) {
-        true => Err("the value is empty or contains a control character"),
-        false => Ok(()),
+    if text.is_empty() || text.iter().any(u8::is_ascii_control) {
+        Err("the value is empty or contains a control character")
+    } else {
+        Ok(())
     }
 }

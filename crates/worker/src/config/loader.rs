@@ -134,7 +134,8 @@ impl<'a> Loader<'a> {
 
     /// Calls `read`, and reports the errors that it finds as warnings.
     pub fn with_warnings<T>(&mut self, read: impl FnOnce(&mut Self) -> T) -> T {
-        let (known, first_error) = (self.problems.len(), self.first_error.clone());
+        let known = self.problems.len();
+        let first_error = self.first_error.clone();
         let value = read(self);
         for problem in self.problems[known..]
             .iter_mut()
@@ -217,7 +218,8 @@ impl<'a> Loader<'a> {
     }
 
     fn fetch(&mut self, place: &SecretRef, secret: &AwsSecret) -> Result<SecretValue, String> {
-        let (cache, aws) = (&mut self.aws_secrets, &self.aws);
+        let cache = &mut self.aws_secrets;
+        let aws = &self.aws;
         // During an outage, wait for one timeout instead of one for each secret.
         if cache.get(secret).is_none() && !cache.is_unreachable() {
             // Use another thread, because a library user may call this from an async task, where the cache's runtime

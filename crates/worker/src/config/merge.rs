@@ -89,10 +89,8 @@ pub(super) fn read(
 }
 
 fn refuse_misplaced(merge: &Table, at: &KeyPath, loader: &mut Loader<'_>) {
-    let (duckdb, stage) = (
-        ("duckdb", merge.duckdb.is_some()),
-        ("stage", merge.stage.is_some()),
-    );
+    let duckdb = ("duckdb", merge.duckdb.is_some());
+    let stage = ("stage", merge.stage.is_some());
     for (key, is_given, (needed, is_there)) in [
         ("program", merge.program.is_some(), duckdb),
         ("warehouse", merge.warehouse.is_some(), stage),

@@ -17,10 +17,8 @@ impl WorkerSections {
         audience: Audience,
     ) -> Previewer {
         let of_api = api_tenant.map(|settings| self.tenant_file(tenant, settings));
-        let (own, loader) = (
-            of_api.as_ref().unwrap_or(&self.file),
-            &mut self.loader(SecretSource::Preview),
-        );
+        let own = of_api.as_ref().unwrap_or(&self.file);
+        let loader = &mut self.loader(SecretSource::Preview);
         let mut lists = vec![(false, routes::global(&self.file, loader), &self.file.routes)];
         if let Some(of) = own.tenants.get(tenant) {
             lists.push((
@@ -71,7 +69,8 @@ impl WorkerSections {
         declared: &DeclaredDestination<'_>,
         audience: Audience,
     ) -> PreviewedDestination {
-        let (written, loader) = (declared.written, &mut self.loader(SecretSource::Preview));
+        let written = declared.written;
+        let loader = &mut self.loader(SecretSource::Preview);
         let hides_settings = audience != Audience::Operator && !file.is_api_tenant;
         let fixed = written
             .template

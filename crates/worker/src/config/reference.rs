@@ -29,9 +29,10 @@ fn every_key_is_in_the_reference_with_its_default() {
             documented.extend(row.split('`').next());
         }
         let heading = table.replace("destinations.NAME]", "destinations.billing]");
-        let with_unknown_key = match example.contains(&heading) {
-            true => example.replacen(&format!("{heading}\n"), &format!("{heading}\nx = 1\n"), 1),
-            false => format!("{example}\n{table}\nx = 1\n"),
+        let with_unknown_key = if example.contains(&heading) {
+            example.replacen(&format!("{heading}\n"), &format!("{heading}\nx = 1\n"), 1)
+        } else {
+            format!("{example}\n{table}\nx = 1\n")
         };
         let error = toml::from_str::<super::File>(&with_unknown_key)
             .err()

@@ -46,7 +46,8 @@ pub(super) fn read(file: &File, outbox: &Outbox, loader: &mut Loader<'_>) -> Opt
         "this key is only for workers, but a file with [outbox] configures a relay",
         loader,
     );
-    let (mut destinations, mut lanes) = (Destinations::new(), Vec::new());
+    let mut destinations = Destinations::new();
+    let mut lanes = Vec::new();
     for (name, written) in &file.destinations {
         let at = |key: &str| KeyPath::new(&["destinations", name, key]);
         let many = "the value must not exceed 1000\nhint: lower the value and run more relays";

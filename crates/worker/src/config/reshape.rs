@@ -31,11 +31,12 @@ pub(super) fn script(
     loader: &mut Loader<'_>,
 ) -> Option<Script> {
     let analysis = loader.take(at, validate(source, format))?;
-    let program: Arc<dyn Program> = match file.is_api_tenant {
-        true => loader
+    let program: Arc<dyn Program> = if file.is_api_tenant {
+        loader
             .take(at, file.programs.as_ref().ok_or("there is no sandbox"))?
-            .template(source, format),
-        false => Arc::new(loader.take(at, Template::compile(source, format))?),
+            .template(source, format)
+    } else {
+        Arc::new(loader.take(at, Template::compile(source, format))?)
     };
     let mut digest = Fingerprint::default();
     digest.write(source.as_bytes());
@@ -230,10 +231,8 @@ fn body<'a>(
         ),
         (Some(_), _) => Err("the value must be `slack` or `pagerduty`"),
     };
-    let ((format, media_type), source) = (
-        loader.take(&at.then("format"), format)?,
-        loader.take(&at.then("preset"), source)?,
-    );
+    let (format, media_type) = loader.take(&at.then("format"), format)?;
+    let source = loader.take(&at.then("preset"), source)?;
     let is_misplaced =
         !table.secret_fields.is_empty() && (source.is_none() || format != Format::Json);
     loader.refuse(

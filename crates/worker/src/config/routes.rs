@@ -156,7 +156,8 @@ fn read_all(scope: RouteScope<'_>, loader: &mut Loader<'_>) -> Vec<(KeyPath, Fil
         .tenants
         .iter()
         .map(|(tenant, of)| (Some(tenant.as_str()), &of.routes));
-    let (mut routes, mut expected) = (Vec::new(), 0);
+    let mut routes = Vec::new();
+    let mut expected = 0;
     for (owner, list) in std::iter::once((None, &file.routes)).chain(owned) {
         expected += list.len();
         routes.extend(read_list(scope, owner, list, loader));

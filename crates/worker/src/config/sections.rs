@@ -140,7 +140,8 @@ impl WorkerSections {
 
     /// Returns every problem that can be found without reading a secret.
     pub fn validate(&self, sources: &[RoutedSource<'_>]) -> Vec<Problem> {
-        let (mut loader, at) = (self.loader(SecretSource::Skip), KeyPath::new(&["worker"]));
+        let mut loader = self.loader(SecretSource::Skip);
+        let at = KeyPath::new(&["worker"]);
         loader.refuse(
             at.then("dead_letters"),
             self.dead_letters().and_then(bounds::queue_url),

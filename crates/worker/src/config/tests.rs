@@ -265,7 +265,8 @@ fn a_ttl_within_the_horizon_is_refused_with_the_numbers() {
 
 #[test]
 fn a_mistake_about_a_database_is_told_once_and_no_password_is() {
-    let (url, user) = ("/shop\"", "database = \"shop\"");
+    let url = "/shop\"";
+    let user = "database = \"shop\"";
     let and = |line: &str, more: &str| DATABASE.replace(line, &format!("{line}\n{more}"));
     let as_parking = |text: String| text + "[parking]\ndatabase = 'shop'\n";
     let in_url = "postgres://u:hunter2@h/a";

@@ -46,7 +46,8 @@ impl WorkerInstance {
     /// Drops a deleted tenant's parked events, and ends the pauses of its destinations. Returns whether the parking store
     /// had nothing left of the tenant. Its backlogs drain by themselves.
     pub async fn purge_tenant(&self, name: &str) -> Result<bool, ParkingError> {
-        let (parking, now) = (&*self.work.parking, wall_ms());
+        let parking = &*self.work.parking;
+        let now = wall_ms();
         let store = parking.backlog_store();
         // The backlog is read first, because an entry may be parked meanwhile.
         let overview = store.overview().await?;

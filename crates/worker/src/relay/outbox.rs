@@ -196,7 +196,8 @@ impl Outbox {
         let fail = "
             UPDATE {schema}.outbox SET attempts = $3, error = $4, due_at = now() + make_interval(secs => $5)
             WHERE position = $1 AND leases = $2";
-        let (attempts, wait) = (i64::from(attempts), wait.map(|wait| wait.as_secs_f64()));
+        let attempts = i64::from(attempts);
+        let wait = wait.map(|wait| wait.as_secs_f64());
         let error = error.replace('\0', " ");
         self.run(fail, &[&row.position, &row.lease, &attempts, &error, &wait])
             .await

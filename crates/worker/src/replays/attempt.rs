@@ -98,7 +98,8 @@ impl<D: Deliver, P: Parking> Attempt<D, P> {
         let Ok(mut event) = Received::read(&self.message) else {
             return AttemptEnd::Outcome(ReplayOutcome::Missing);
         };
-        let (request, routing) = (&self.replay.request, self.work.routing.load_full());
+        let request = &self.replay.request;
+        let routing = self.work.routing.load_full();
         event.context.flags.push(REPLAYED.into());
         if request.new_key {
             event.context.effect = new_key(&self.replay, &event.effect()).into();
@@ -122,7 +123,8 @@ impl<D: Deliver, P: Parking> Attempt<D, P> {
         } else {
             Vec::new()
         };
-        let (cache, began) = (InputCache::default(), Instant::now());
+        let cache = InputCache::default();
+        let began = Instant::now();
         match any_passes(&filters, &event, &cache).await {
             // A slow filter must not use up the time for the destination's turn at every attempt.
             Ok(true) => {
@@ -204,11 +206,9 @@ impl<D: Deliver, P: Parking> Attempt<D, P> {
         cache: &InputCache,
         start_by: Instant,
     ) -> AttemptEnd {
-        let (name, destination, telemetry) = (
-            &*self.destination,
-            &active.destination,
-            &self.work.telemetry,
-        );
+        let name = &*self.destination;
+        let destination = &active.destination;
+        let telemetry = &self.work.telemetry;
         let turn = async {
             let key = KeyDigest::new(event.tenant, event.group);
             let permit = destination.breaker.throttle.admit(key, false).await;
@@ -225,7 +225,8 @@ impl<D: Deliver, P: Parking> Attempt<D, P> {
         if permit.is_probe() {
             destination.call.reconnect();
         }
-        let (mut response, began) = (telemetry.history.capture(event), Instant::now());
+        let mut response = telemetry.history.capture(event);
+        let began = Instant::now();
         let span = (telemetry.start_span)(event, name);
         let traced = span.as_ref().map(|span| span.propagate(event));
         let sent = traced.as_deref().unwrap_or(event);
@@ -278,7 +279,8 @@ impl<D: Deliver, P: Parking> Attempt<D, P> {
     }
 
     fn log_failure(&self, event: &Received<'_>, error: &str) {
-        let (replay, destination) = (self.replay.id, &self.destination);
+        let replay = self.replay.id;
+        let destination = &self.destination;
         tracing::warn!(target: LOG_TARGET,
             replay,
             id = event.id,

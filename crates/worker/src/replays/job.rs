@@ -164,11 +164,9 @@ impl<D: Deliver, P: Parking> Job<D, P> {
         if self.has_unsaved() {
             self.work.telemetry.history.flush().await;
         }
-        let (lease, progress, changes) = (
-            self.lease,
-            self.progress.clone(),
-            std::mem::take(&mut self.unsaved),
-        );
+        let lease = self.lease;
+        let progress = self.progress.clone();
+        let changes = std::mem::take(&mut self.unsaved);
         let began = Instant::now();
         match self
             .call(move |store| store.update_replay(lease, &progress, &changes, wall_ms()))
@@ -190,7 +188,8 @@ impl<D: Deliver, P: Parking> Job<D, P> {
         // A search can take longer than a lease, so it must not use the connection that renews the leases.
         let reader = StoreThread::spawn(self.history.clone())?;
         while !self.progress.is_selected && !self.must_stop() {
-            let (filter, after) = (self.replay.request.selection(), self.progress.last_selected);
+            let filter = self.replay.request.selection();
+            let after = self.progress.last_selected;
             let mut search = pin!(reader.call(move |store| store.search(
                 &filter,
                 Order::OldestFirst,
@@ -213,7 +212,8 @@ impl<D: Deliver, P: Parking> Job<D, P> {
     }
 
     fn add(&mut self, event: &EventSummary) {
-        let (routing, replay) = (self.work.routing.load(), Arc::clone(&self.replay));
+        let routing = self.work.routing.load();
+        let replay = Arc::clone(&self.replay);
         let (tenant, source) = event.source.split_once('/').unwrap_or_default();
         let names = targets(&routing, &replay.request, (tenant, source, &event.kind));
         if names.is_empty() {

@@ -174,7 +174,8 @@ impl DestinationQueue {
     ) -> Vec<(ReplayItem, ReplayOutcome)> {
         self.in_flight -= 1;
         self.update_circuit(item, end, now);
-        let (key, deliveries) = (self.keys.entry(item.group).or_default(), self.deliveries);
+        let key = self.keys.entry(item.group).or_default();
+        let deliveries = self.deliveries;
         if let Some(earlier) = self.earlier.remove(&item.event) {
             key.failures = Some(earlier);
         }
@@ -291,7 +292,8 @@ mod tests {
 
     #[test]
     fn a_key_has_one_item_in_flight_and_stops_when_its_attempts_are_used_up() {
-        let (mut queue, start) = (queue(&[1, 2, 1]), Instant::now());
+        let mut queue = queue(&[1, 2, 1]);
+        let start = Instant::now();
         let transient = failed(Failure::transient("500"), None, Duration::ZERO);
         assert_eq!(attempt(&mut queue, &transient, start), []);
         assert_eq!(queue.take(start + HOUR).unwrap().group, 2);
@@ -307,11 +309,10 @@ mod tests {
 
     #[test]
     fn attempts_are_counted_across_the_turns_of_a_job() {
-        let (transient, start) = (
-            failed(Failure::transient("500"), None, Duration::ZERO),
-            Instant::now(),
-        );
-        let (mut earlier, mut outcomes) = (HashMap::new(), Vec::new());
+        let transient = failed(Failure::transient("500"), None, Duration::ZERO);
+        let start = Instant::now();
+        let mut earlier = HashMap::new();
+        let mut outcomes = Vec::new();
         for hours in 0..8 {
             let mut queue = DestinationQueue {
                 earlier,
@@ -325,7 +326,8 @@ mod tests {
 
     #[test]
     fn an_outage_uses_up_no_attempts_and_is_probed_by_one_key_at_a_time() {
-        let (mut queue, start) = (queue(&[1, 2, 3]), Instant::now());
+        let mut queue = queue(&[1, 2, 3]);
+        let start = Instant::now();
         let unavailable = failed(Failure::unavailable("read-only"), None, Duration::ZERO);
         for hours in 0..99 {
             assert_eq!(attempt(&mut queue, &unavailable, start + HOUR * hours), []);
@@ -346,11 +348,10 @@ mod tests {
 
     #[test]
     fn keys_that_always_fail_use_up_their_attempts_at_one_per_second() {
-        let (mut queue, start) = (queue(&(0..100).collect::<Vec<_>>()), Instant::now());
-        let (transient, backoff) = (
-            failed(Failure::transient("500"), None, Duration::ZERO),
-            Backoff::default(),
-        );
+        let mut queue = queue(&(0..100).collect::<Vec<_>>());
+        let start = Instant::now();
+        let transient = failed(Failure::transient("500"), None, Duration::ZERO);
+        let backoff = Backoff::default();
         let mut remaining_after = |seconds: std::ops::Range<u64>| {
             for now in seconds.map(|seconds| start + Duration::from_secs(seconds)) {
                 while let Some(item) = queue.take(now) {
@@ -367,7 +368,8 @@ mod tests {
 
     #[test]
     fn the_maximum_age_does_not_include_pauses() {
-        let (mut queue, start) = (queue(&[1]), Instant::now());
+        let mut queue = queue(&[1]);
+        let start = Instant::now();
         let unreachable = |paused| {
             failed(
                 FailedAttempt::unreachable(Failure::unavailable("refused")),

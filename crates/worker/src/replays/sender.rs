@@ -171,12 +171,10 @@ impl<'a, D: Deliver, P: Parking> Sender<'a, D, P> {
         let short: Vec<_> = short.take(READS_PER_ROUND).collect();
         for position in &short {
             let queue = &mut self.queues[*position];
-            let (id, name, after, limit) = (
-                self.job.replay.id,
-                queue.name.clone(),
-                queue.last_read,
-                length - queue.len(),
-            );
+            let id = self.job.replay.id;
+            let name = queue.name.clone();
+            let after = queue.last_read;
+            let limit = length - queue.len();
             let items = self
                 .job
                 .call(move |store| store.replay_items(id, &name, after, limit))
@@ -184,11 +182,11 @@ impl<'a, D: Deliver, P: Parking> Sender<'a, D, P> {
             queue.is_exhausted = items.len() < limit;
             for (item, is_stopped) in items {
                 queue.last_read = item.event;
-                match is_stopped {
-                    true => self
-                        .job
-                        .finish_item(&queue.name, item, ReplayOutcome::Blocked),
-                    false => queue.push(item),
+                if is_stopped {
+                    self.job
+                        .finish_item(&queue.name, item, ReplayOutcome::Blocked)
+                } else {
+                    queue.push(item)
                 }
             }
         }
@@ -197,10 +195,12 @@ impl<'a, D: Deliver, P: Parking> Sender<'a, D, P> {
 
     /// Takes as many items as the rate and the limits allow, from one destination after another.
     fn take_items(&mut self) -> Vec<QueuedItem> {
-        let (routing, now) = (self.job.work.routing.load(), Instant::now());
+        let routing = self.job.work.routing.load();
+        let now = Instant::now();
         // Time that was spent waiting for the store is made up for, but only up to one tick.
         self.next_start = self.next_start.max(now.checked_sub(TICK).unwrap_or(now));
-        let (mut taken, mut idle_queues) = (Vec::new(), 0);
+        let mut taken = Vec::new();
+        let mut idle_queues = 0;
         while idle_queues < self.active.len()
             && self.next_start <= now
             && self.attempts.len() + taken.len() < MAX_ATTEMPTS

@@ -163,9 +163,10 @@ fn describe(problem: &Value) -> Option<String> {
     let lines: Vec<_> = errors
         .filter_map(|error| line(error["field"].as_str(), &error["message"], &error["hint"]))
         .collect();
-    match lines.is_empty() {
-        true => line(None, &problem["detail"], &problem["hint"]),
-        false => Some(lines.join("\nerror: ")),
+    if lines.is_empty() {
+        line(None, &problem["detail"], &problem["hint"])
+    } else {
+        Some(lines.join("\nerror: "))
     }
 }
 
@@ -239,7 +240,8 @@ impl ApiClient {
     /// Reads all pages of a list. `filter` is a query parameter.
     pub fn list(&self, path: &str, filter: Option<String>) -> Result<Value> {
         let filter = filter.map(|pair| format!("&{pair}")).unwrap_or_default();
-        let (mut items, mut after) = (Vec::new(), String::new());
+        let mut items = Vec::new();
+        let mut after = String::new();
         loop {
             let mut page = self.get(&format!("{path}?limit=1000{filter}{after}"))?;
             items.append(page["items"].as_array_mut().unwrap_or(&mut Vec::new()));
@@ -257,9 +259,10 @@ impl ApiClient {
         out: &mut dyn Write,
         as_text: impl FnOnce(&mut dyn Write) -> std::io::Result<()>,
     ) -> Result<()> {
-        Ok(match self.json {
-            true => writeln!(out, "{}", escape::lines(&format!("{body:#}"))),
-            false => as_text(out),
+        Ok(if self.json {
+            writeln!(out, "{}", escape::lines(&format!("{body:#}")))
+        } else {
+            as_text(out)
         }?)
     }
 }

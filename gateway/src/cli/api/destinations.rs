@@ -19,10 +19,8 @@ pub(in crate::cli) fn is_requested(name: &str, options: &ApiOptions) -> bool {
 pub(in crate::cli) fn may_be_in_api(name: &str, config: &Path) -> bool {
     name.contains('/')
         && running_config(config).is_ok_and(|(loaded, _)| {
-            let (api, names) = (
-                loaded.settings.api.as_ref(),
-                loaded.settings.worker.sections.destination_names(),
-            );
+            let api = loaded.settings.api.as_ref();
+            let names = loaded.settings.worker.sections.destination_names();
             api.is_some_and(|api| api.listen.port() != 0 && api.admin_token().is_some())
                 && names.iter().all(|known| known != name)
         })

@@ -141,10 +141,8 @@ pub(super) fn update(
 ) -> Result<Value, AdminClientError> {
     let mut current = client.send(Method::GET, path, None, &Value::Null)?;
     let settings = change.apply(schema, current.body["settings"].take())?;
-    let (target, precondition) = (
-        format!("{path}{}", change.query()),
-        current.etag.map(|etag| (header::IF_MATCH, etag)),
-    );
+    let target = format!("{path}{}", change.query());
+    let precondition = current.etag.map(|etag| (header::IF_MATCH, etag));
     Ok(client
         .send(Method::PUT, &target, precondition, &settings)?
         .body)
@@ -207,7 +205,8 @@ impl ApiCommand for (&ObjectCommand, ObjectKind) {
                 (&change.named, change.settings.dry_run)
             }
         };
-        let (client, path) = (api.connect()?, object.path(&format!("{noun}s")));
+        let client = api.connect()?;
+        let path = object.path(&format!("{noun}s"));
         let (body, verb) = match command {
             ObjectCommand::Show(_) => (client.get(&path)?, None),
             ObjectCommand::Create(ObjectChange { settings, .. }) => {
@@ -251,10 +250,8 @@ impl ApiCommand for SourcesCommand {
                 secret,
                 overlap,
             } => {
-                let (client, value) = (
-                    named.api.connect()?,
-                    read_secret(value).map_err(AdminClientError::Absent)?,
-                );
+                let client = named.api.connect()?;
+                let value = read_secret(value).map_err(AdminClientError::Absent)?;
                 let path = format!("{}/secrets/{secret}", named.object.path("sources"));
                 let body = client.call(
                     Method::PUT,

@@ -51,9 +51,10 @@ pub(super) fn list<const N: usize>(
 pub(super) fn fields(prefix: &str, object: &Value, out: &mut dyn Write) -> io::Result<()> {
     for (key, value) in object.as_object().into_iter().flatten() {
         let key = format!("{prefix}{}", escape::line(key));
-        match value.is_object() && !value["stored"].is_string() && !value["reference"].is_string() {
-            true => fields(&format!("{key}."), value, out)?,
-            false => writeln!(out, "{key} = {}", text(value))?,
+        if value.is_object() && !value["stored"].is_string() && !value["reference"].is_string() {
+            fields(&format!("{key}."), value, out)?
+        } else {
+            writeln!(out, "{key} = {}", text(value))?
         }
     }
     Ok(())

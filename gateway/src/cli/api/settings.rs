@@ -202,7 +202,8 @@ impl SettingsArgs {
             }
             None => current,
         };
-        let (document, mut seen) = (hookgate_control::openapi(), HashSet::new());
+        let document = hookgate_control::openapi();
+        let mut seen = HashSet::new();
         let schema = Schema::named(&document["components"]["schemas"], schema);
         for (position, pair) in (1..).zip(&self.pairs) {
             // The error does not quote the argument, which may be a secret.

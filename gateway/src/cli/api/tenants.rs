@@ -55,7 +55,8 @@ fn set_state(
     state: &str,
     out: &mut dyn Write,
 ) -> Result<(), AdminClientError> {
-    let (client, path) = (named.api.connect()?, format!("tenants/{}", named.tenant));
+    let client = named.api.connect()?;
+    let path = format!("tenants/{}", named.tenant);
     // A misspelled name must not create a tenant.
     client.get(&path)?;
     let exists = (header::IF_MATCH, HeaderValue::from_static("*"));
@@ -132,9 +133,10 @@ impl ApiCommand for TenantsCommand {
             }
             Self::Limits { named, settings } => {
                 let (client, path) = locate(named)?;
-                let body = match settings.is_empty() {
-                    true => client.get(&format!("{path}/limits"))?,
-                    false => update(&client, &format!("{path}/limits"), "Limits", settings)?,
+                let body = if settings.is_empty() {
+                    client.get(&format!("{path}/limits"))?
+                } else {
+                    update(&client, &format!("{path}/limits"), "Limits", settings)?
                 };
                 client.print(&body, out, |out| {
                     print::fields("", &body["settings"], out)?;

@@ -118,7 +118,8 @@ fn ask_owner(
 
 fn request(client: &AdminClient) -> Result<Download, AdminClientError> {
     let mut download = Download::start(runtime()?, client.token.as_ref(), client.address, PATH)?;
-    let (status, headers) = (download.head.status, &download.head.headers);
+    let status = download.head.status;
+    let headers = &download.head.headers;
     let media_type = headers.get(header::CONTENT_TYPE);
     if status == StatusCode::OK
         && media_type.is_some_and(|found| found == MEDIA_TYPE || found == EARLIER_MEDIA_TYPE)

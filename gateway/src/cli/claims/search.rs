@@ -67,9 +67,10 @@ impl<'a> ClaimSearch<'a> {
                 .manifest(&source.plugin)
                 .is_none_or(|it| it.body_stable),
         };
-        match includes_content {
-            true => SearchNeed::Necessary,
-            false => SearchNeed::Unnecessary,
+        if includes_content {
+            SearchNeed::Necessary
+        } else {
+            SearchNeed::Unnecessary
         }
     }
 
@@ -142,7 +143,8 @@ mod tests {
 
     #[test]
     fn progress_is_reported_once_per_interval() {
-        let (mut err, start) = (Vec::<u8>::new(), Instant::now());
+        let mut err = Vec::<u8>::new();
+        let start = Instant::now();
         let mut progress = ScanProgress {
             err: &mut err,
             last_report: start,

@@ -39,8 +39,11 @@ pub(super) fn run(
     out: &mut dyn Write,
     err: &mut dyn Write,
 ) -> Result<(), AdminClientError> {
-    let (mut store, filter) = (events.within.open()?, events.filter());
-    let (mut out, mut progress, mut exported) = (BufWriter::new(out), Progress::new(err), 0);
+    let mut store = events.within.open()?;
+    let filter = events.filter();
+    let mut out = BufWriter::new(out);
+    let mut progress = Progress::new(err);
+    let mut exported = 0;
     filter::for_each_page(&mut store, &filter, |store, page| {
         for batch in batches(page) {
             let payloads =

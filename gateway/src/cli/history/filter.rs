@@ -82,7 +82,8 @@ pub(super) fn for_each_page(
         .events
         .pop();
     let end = newest.map_or(0, |event| event.received_at + 1);
-    let (filter, mut after) = (filter.before(end), None);
+    let filter = filter.before(end);
+    let mut after = None;
     loop {
         let page = store.search(&filter, Order::OldestFirst, after, MAX_PAGE)?;
         visit(store, &page.events)?;
@@ -149,11 +150,12 @@ pub(super) fn arguments(filter: &Filter) -> String {
 
 /// Quotes a value for a POSIX shell, if it needs that.
 fn quoted(value: &str) -> String {
-    match value
+    if value
         .chars()
         .all(|character| character.is_ascii_alphanumeric() || "-_.:/=@".contains(character))
     {
-        true => value.to_owned(),
-        false => format!("'{}'", value.replace('\'', r"'\''")),
+        value.to_owned()
+    } else {
+        format!("'{}'", value.replace('\'', r"'\''"))
     }
 }

@@ -53,10 +53,11 @@ impl<'a> Progress<'a> {
         if text == self.shown {
             return;
         }
-        let _ = match self.is_terminal {
+        let _ = if self.is_terminal {
             // Wrapping is off for this text, because a wrapped line could not be replaced.
-            true => write!(self.err, "\r\x1b[K\x1b[?7l{text}\x1b[?7h"),
-            false => writeln!(self.err, "{text}"),
+            write!(self.err, "\r\x1b[K\x1b[?7l{text}\x1b[?7h")
+        } else {
+            writeln!(self.err, "{text}")
         };
         let _ = self.err.flush();
         (self.shown, self.shown_at) = (text, Instant::now());

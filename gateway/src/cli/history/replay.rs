@@ -81,7 +81,8 @@ impl Preview {
         filter: &Filter,
         err: &mut dyn Write,
     ) -> Result<Self, AdminClientError> {
-        let (mut preview, mut progress) = (Self::default(), Progress::new(err));
+        let mut preview = Self::default();
+        let mut progress = Progress::new(err);
         let arrived_before = filter::for_each_page(store, filter, |store, page| {
             let keys: Vec<_> = page.iter().map(|event| event.delivery).collect();
             let live = page.iter().filter(|event| {
@@ -156,13 +157,14 @@ impl ReplayCommand {
             }
         }
         let may_be_elsewhere = names.is_empty() && !sections.delivers();
-        match may_be_elsewhere || names.iter().any(|known| known == name) {
-            true => Ok(sections.destination_owner(name).map(str::to_owned)),
-            false => Err(AdminClientError::Absent(format!(
+        if may_be_elsewhere || names.iter().any(|known| known == name) {
+            Ok(sections.destination_owner(name).map(str::to_owned))
+        } else {
+            Err(AdminClientError::Absent(format!(
                 "the configuration has no destination `{}`\n\
                  hint: `hookgate destinations list` prints the names; a tenant's destination is TENANT/NAME",
                 escape::line(name)
-            ))),
+            )))
         }
     }
 
@@ -210,7 +212,8 @@ impl ReplayCommand {
         out: &mut dyn Write,
         err: &mut dyn Write,
     ) -> Result<(), AdminClientError> {
-        let (mut store, mut request) = (self.events.within.open()?, self.request()?);
+        let mut store = self.events.within.open()?;
+        let mut request = self.request()?;
         let preview = Preview::read(&mut store, &request.filter, err)?;
         preview.warn(err)?;
         filter::warn_of_retention(&mut store, &request.filter, err)?;

@@ -121,7 +121,8 @@ fn list(
     json: bool,
     out: &mut dyn Write,
 ) -> Result<(), AdminClientError> {
-    let (replays, now) = (store.replays(limit)?, SystemClock.wall_ms());
+    let replays = store.replays(limit)?;
+    let now = SystemClock.wall_ms();
     if json {
         let replays: Vec<_> = replays
             .iter()
@@ -146,25 +147,27 @@ fn cancel(
             "replay {id} has already ended"
         )));
     }
-    Ok(match json {
-        true => write_json(&report::json(&replay, now), out),
-        false => writeln!(
+    Ok(if json {
+        write_json(&report::json(&replay, now), out)
+    } else {
+        writeln!(
             out,
             "cancelled replay {id} after {}",
             report::fraction(&replay)
-        ),
+        )
     }?)
 }
 
 fn progress_line(replay: &Replay, state: ReplayState, names_obstacle: bool) -> String {
     let progress = &replay.progress;
-    let amount = match progress.is_selected {
-        true => format!(
+    let amount = if progress.is_selected {
+        format!(
             "{} {}",
             bar(progress.counts.done(), progress.total),
             report::fraction(replay)
-        ),
-        false => format!("{} selected so far", count(progress.total, "event")),
+        )
+    } else {
+        format!("{} selected so far", count(progress.total, "event"))
     };
     match report::obstacle(replay, state).filter(|_| names_obstacle) {
         Some(obstacle) => format!("{amount}; {obstacle}"),
@@ -174,7 +177,9 @@ fn progress_line(replay: &Replay, state: ReplayState, names_obstacle: bool) -> S
 
 /// Shows a job's progress until it has ended.
 fn follow(store: &mut HistoryStore, id: u64, err: &mut dyn Write) -> Result<(), AdminClientError> {
-    let (runtime, mut progress, began) = (runtime()?, Progress::new(err), Instant::now());
+    let runtime = runtime()?;
+    let mut progress = Progress::new(err);
+    let began = Instant::now();
     loop {
         let replay = store.replay(id).map_err(|error| {
             AdminClientError::Absent(format!(
@@ -212,7 +217,8 @@ impl ShowOptions {
         if self.follow {
             follow(store, id, err)?;
         }
-        let (replay, now) = (found(store.replay(id)?, id)?, SystemClock.wall_ms());
+        let replay = found(store.replay(id)?, id)?;
+        let now = SystemClock.wall_ms();
         let failures = store.replay_failures(id, self.limit)?;
         let gaps = filter::gaps(store, &replay.request.filter.before(replay.created_at))?;
         if self.json {

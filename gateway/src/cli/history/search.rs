@@ -43,13 +43,13 @@ pub struct SearchCommand {
 }
 
 fn row(event: &EventSummary) -> [String; 7] {
-    let destinations = event
-        .destinations
-        .iter()
-        .map(|(name, state)| match *state == event.state {
-            true => name.clone(),
-            false => format!("{name} ({})", state.name()),
-        });
+    let destinations = event.destinations.iter().map(|(name, state)| {
+        if *state == event.state {
+            name.clone()
+        } else {
+            format!("{name} ({})", state.name())
+        }
+    });
     let cells = [
         &*time(event.received_at),
         &event.source,
@@ -117,13 +117,14 @@ impl SearchCommand {
     }
 
     fn write_line(&self, event: &EventSummary, out: &mut dyn Write) -> io::Result<()> {
-        match self.json {
-            true => writeln!(
+        if self.json {
+            writeln!(
                 out,
                 "{}",
                 escape::line(&serde_json::json!(event).to_string())
-            ),
-            false => writeln!(out, "{}", row(event).join("  ").trim_end()),
+            )
+        } else {
+            writeln!(out, "{}", row(event).join("  ").trim_end())
         }
     }
 
@@ -145,16 +146,19 @@ impl SearchCommand {
         } else {
             LOOK_BACK
         });
-        let (runtime, mut filter, mut polled_at) =
-            (runtime()?, self.events.filter(), SystemClock.wall_ms());
-        let (mut printed, mut known_gaps) = (BTreeSet::new(), Vec::<Gap>::new());
+        let runtime = runtime()?;
+        let mut filter = self.events.filter();
+        let mut polled_at = SystemClock.wall_ms();
+        let mut printed = BTreeSet::new();
+        let mut known_gaps = Vec::<Gap>::new();
         let mut print = |event: &EventSummary, since: u64, out: &mut dyn Write| {
             while printed.first().is_some_and(|(at, _)| *at < since) {
                 printed.pop_first();
             }
-            match printed.insert((event.received_at, event.delivery)) {
-                true => self.write_line(event, out),
-                false => Ok(()),
+            if printed.insert((event.received_at, event.delivery)) {
+                self.write_line(event, out)
+            } else {
+                Ok(())
             }
         };
         first

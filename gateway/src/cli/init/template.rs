@@ -30,7 +30,8 @@ pub(super) struct Template<'a> {
 impl Template<'_> {
     /// Returns the secrets that the source needs, each with the name of its file.
     pub fn secrets(&self) -> impl Iterator<Item = (&SecretSpec, String)> {
-        let (all, provider) = (&self.manifest.secrets, &self.manifest.name);
+        let all = &self.manifest.secrets;
+        let provider = &self.manifest.name;
         let needs_any =
             self.manifest.key_hosts.is_empty() && !all.iter().any(|secret| secret.required);
         let needed = all
@@ -63,7 +64,8 @@ impl Template<'_> {
     }
 
     fn source(&self) -> String {
-        let (tenant, provider) = (&self.init.tenant, &self.manifest.name);
+        let tenant = &self.init.tenant;
+        let provider = &self.manifest.name;
         let mut text = format!(
             "# The source `{provider}` of the tenant `{tenant}`, which receives deliveries at /in/{tenant}/{provider}.\n\
              [tenants.{tenant}.sources.{provider}]\n\

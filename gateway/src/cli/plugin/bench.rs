@@ -79,7 +79,8 @@ pub(super) fn run(
         let _ = black_box(plugin.handle(black_box(&delivery), &setup));
     };
     (0..WARM_UP).for_each(|_| sandboxed());
-    let (mut in_sandbox, mut alone) = (Vec::new(), Vec::new());
+    let mut in_sandbox = Vec::new();
+    let mut alone = Vec::new();
     for _ in 0..ROUNDS {
         in_sandbox.extend((0..CALLS).map(|_| timed(sandboxed)));
         alone.extend((0..CALLS).map(|_| timed(native)));

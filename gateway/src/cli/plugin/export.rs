@@ -24,9 +24,10 @@ pub struct ExportCommand {
 impl ExportCommand {
     pub(super) fn run(&self, out: &mut dyn Write) -> Result<CommandOutcome, PluginCommandError> {
         let find = |name: &String| shipped::find(name).ok_or(ExportError::NotShipped(name.clone()));
-        let all: Vec<_> = match self.names.is_empty() {
-            true => shipped::all().collect(),
-            false => self.names.iter().map(find).collect::<Result<_, _>>()?,
+        let all: Vec<_> = if self.names.is_empty() {
+            shipped::all().collect()
+        } else {
+            self.names.iter().map(find).collect::<Result<_, _>>()?
         };
         let path = |shipped: &ShippedProvider| self.out.join(shipped.file());
         let is_other = |shipped: &&ShippedProvider| {

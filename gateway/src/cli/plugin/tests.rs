@@ -19,7 +19,8 @@ const MANIFEST: &str = r#"{"v":1,"name":"acme","version":"1.2.0","documentation"
 
 /// Runs a command and returns its result, standard output and standard error.
 fn carry_out(command: PluginCommand) -> (Result<CommandOutcome, String>, String, String) {
-    let (mut out, mut err) = (Vec::new(), Vec::new());
+    let mut out = Vec::new();
+    let mut err = Vec::new();
     let finding = run(command, &mut out, &mut err).map_err(|error| error.to_string());
     let text = |bytes| String::from_utf8(bytes).unwrap();
     (finding, text(out), text(err))

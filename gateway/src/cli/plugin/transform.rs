@@ -105,9 +105,10 @@ impl ExpectedItem {
 impl TransformExample {
     fn read(path: &Path) -> Result<Self, Box<dyn Error>> {
         let example: Self = serde_json::from_str(file::json_text(&file::read(path)?)?)?;
-        match example.expect.is_some() == example.error.is_some() {
-            true => Err("an example needs either `expect` or `error`".into()),
-            false => Ok(example),
+        if example.expect.is_some() == example.error.is_some() {
+            Err("an example needs either `expect` or `error`".into())
+        } else {
+            Ok(example)
         }
     }
 
@@ -177,10 +178,8 @@ pub(super) fn test(
         Some(name) => TransformSource::BuiltIn(name),
         None => TransformSource::File(transform),
     };
-    let (files, mut failed) = (
-        example_files(examples).map_err(|error| unreadable(examples, error))?,
-        0,
-    );
+    let files = example_files(examples).map_err(|error| unreadable(examples, error))?;
+    let mut failed = 0;
     for path in &files {
         let example = TransformExample::read(path).map_err(|error| unreadable(path, error))?;
         if let Some(reason) = example.failure(source, runtimes) {
@@ -212,13 +211,11 @@ mod tests {
             ("split", "split", 5),
             ("split", "redact", 0),
         ] {
-            let (path, mut out) = (
-                format!(
-                    "{}/../plugins/transforms/{examples}/examples",
-                    env!("CARGO_MANIFEST_DIR")
-                ),
-                Vec::new(),
+            let path = format!(
+                "{}/../plugins/transforms/{examples}/examples",
+                env!("CARGO_MANIFEST_DIR")
             );
+            let mut out = Vec::new();
             let outcome = test(name.as_ref(), path.as_ref(), false, &mut out).unwrap();
             let out = String::from_utf8(out).unwrap();
             assert!(out.contains(&format!("{passed} passed")), "{out}");

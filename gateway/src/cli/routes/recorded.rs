@@ -20,7 +20,8 @@ fn only_delivery(mut all: Vec<Vector>, now: u64) -> Option<(String, Delivery)> {
     let vector = all.pop().filter(|_| all.is_empty())?;
     let target = vector.recorded?.target;
     let (source, rest) = route(&target)?;
-    let (source, rest) = (source.to_owned(), rest.to_owned());
+    let source = source.to_owned();
+    let rest = rest.to_owned();
     let delivery = Delivery {
         id: uuid::Uuid::now_v7(),
         // RFC 3339 ends with the year 9999.

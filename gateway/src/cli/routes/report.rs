@@ -8,13 +8,15 @@ use hookgate_message::escape;
 use crate::cli::table;
 
 fn row(route: &RoutePreview, tenant: &str) -> [String; 4] {
-    let name = match route.global {
-        true => format!("global {}", route.name),
-        false => format!("{tenant}/{}", route.name),
+    let name = if route.global {
+        format!("global {}", route.name)
+    } else {
+        format!("{tenant}/{}", route.name)
     };
-    let to = match route.to.is_empty() {
-        true => "(dropped)".into(),
-        false => route.to.join(", "),
+    let to = if route.to.is_empty() {
+        "(dropped)".into()
+    } else {
+        route.to.join(", ")
     };
     [name.as_str(), &route.result, &to, &route.reason].map(escape::line)
 }

@@ -48,9 +48,10 @@ async fn send_all(fifo: &Fifo, messages: &[Message]) -> Vec<Result<SendResult, Q
                 *sent = Some(ready);
             }
         }
-        match sends.iter().all(|(_, sent)| sent.is_some()) {
-            true => std::task::Poll::Ready(()),
-            false => std::task::Poll::Pending,
+        if sends.iter().all(|(_, sent)| sent.is_some()) {
+            std::task::Poll::Ready(())
+        } else {
+            std::task::Poll::Pending
         }
     })
     .await;

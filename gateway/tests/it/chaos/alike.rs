@@ -179,10 +179,8 @@ fn check(seed: u64, held: &[StoredMessage]) {
     let mut copies: HashMap<String, u64> = HashMap::new();
     for held in held {
         let context = held.message.attribute("hookgate").unwrap();
-        let (of, id) = (
-            held.message.attribute("ce-source").unwrap(),
-            held.message.attribute("ce-id").unwrap(),
-        );
+        let of = held.message.attribute("ce-source").unwrap();
+        let id = held.message.attribute("ce-id").unwrap();
         let is_flagged = context.contains("possible-duplicate");
         assert!(
             is_flagged || plain.insert((of, id)),
@@ -209,7 +207,8 @@ fn check(seed: u64, held: &[StoredMessage]) {
 
 #[test]
 fn whatever_fails_no_event_is_taken_for_another() {
-    let (first, seeds) = (setting("CHAOS_FROM", 0), setting("CHAOS_SEEDS", SEEDS));
+    let first = setting("CHAOS_FROM", 0);
+    let seeds = setting("CHAOS_SEEDS", SEEDS);
     for seed in first..first + seeds {
         schedule(seed);
     }

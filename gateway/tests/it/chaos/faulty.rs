@@ -184,7 +184,9 @@ impl Faulty {
             }
             Fate::Fine | Fate::LostAfter => {}
         }
-        let (life, lease, there) = (Arc::clone(&self.life), lease.cloned(), course.there);
+        let life = Arc::clone(&self.life);
+        let lease = lease.cloned();
+        let there = course.there;
         let on_its_way = tokio::spawn(async move {
             // A suspended process resumes here before it notices that its timeout has passed.
             life.running().await;
@@ -230,7 +232,8 @@ impl ClaimStore for Faulty {
         request: &ClaimRequest,
     ) -> impl Future<Output = Result<ClaimResult, StoreError>> + Send {
         self.count();
-        let (store, request) = (Arc::clone(&self.store), request.clone());
+        let store = Arc::clone(&self.store);
+        let request = request.clone();
         async move {
             let claim = async move { store.claim(&request).await };
             self.call(STORE_WAY, None, claim).await?
@@ -242,7 +245,8 @@ impl ClaimStore for Faulty {
         settlement: &Settlement,
     ) -> impl Future<Output = Result<Replication, StoreError>> + Send {
         self.count();
-        let (store, settlement) = (Arc::clone(&self.store), settlement.clone());
+        let store = Arc::clone(&self.store);
+        let settlement = settlement.clone();
         async move {
             let settle = async move { store.settle(&settlement).await };
             self.call(STORE_WAY, None, settle).await?
@@ -256,7 +260,8 @@ impl ClaimStore for Faulty {
         how: Release,
     ) -> impl Future<Output = Result<(), StoreError>> + Send {
         self.count();
-        let (store, key) = (Arc::clone(&self.store), key.to_owned());
+        let store = Arc::clone(&self.store);
+        let key = key.to_owned();
         async move {
             let release = async move { store.release(&key, token, how).await };
             self.call(STORE_WAY, None, release).await?
@@ -269,7 +274,9 @@ impl ClaimStore for Faulty {
         asked: &ReopenRequest,
     ) -> impl Future<Output = Result<bool, StoreError>> + Send {
         self.count();
-        let (store, key, asked) = (Arc::clone(&self.store), key.to_owned(), asked.clone());
+        let store = Arc::clone(&self.store);
+        let key = key.to_owned();
+        let asked = asked.clone();
         async move {
             let forget = async move { store.forget(&key, &asked).await };
             self.call(STORE_WAY, None, forget).await?
@@ -292,7 +299,9 @@ impl EventQueue for Faulty {
         lease: &Deadline,
     ) -> impl Future<Output = Result<SendResult, QueueError>> + Send {
         self.count();
-        let (pair, message, lease) = (Arc::clone(&self.pair), message.clone(), lease.clone());
+        let pair = Arc::clone(&self.pair);
+        let message = message.clone();
+        let lease = lease.clone();
         // A real queue does not know about leases. A request that was signed in time may arrive after the lease has
         // expired.
         let always = Deadline::start(&self.clock, Duration::from_secs(3600));

@@ -27,7 +27,8 @@ pub struct Story {
 
 pub async fn delivers(world: Arc<World>, n: usize) -> Story {
     sleep(world.dice.upto(Duration::from_secs(4))).await;
-    let (id, key) = (format!("e{n}"), ["a", "b"][n % 2]);
+    let id = format!("e{n}");
+    let key = ["a", "b"][n % 2];
     let began = Instant::now();
     for _ in 0..MOST_ATTEMPTS {
         // A different gateway version or configuration may derive a different ordering key for the same event.

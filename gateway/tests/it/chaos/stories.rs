@@ -36,7 +36,8 @@ async fn of_32_copies_through_two_instances_one_is_accepted_and_the_rest_are_dup
             })
         })
         .collect();
-    let (mut accepted, mut others) = (0, 0);
+    let mut accepted = 0;
+    let mut others = 0;
     for copy in copies {
         match copy.await.unwrap() {
             Outcome::Accepted(_) => accepted += 1,
@@ -73,7 +74,8 @@ async fn work_behind_the_queue_that_outlasts_the_provider_is_one_attempt_and_one
     let consumer = {
         let world = world.clone();
         tokio::spawn(async move {
-            let (mut done, mut after) = (0, 0);
+            let mut done = 0;
+            let mut after = 0;
             while world.pair.queue.list(after, 1).unwrap().is_empty() {
                 sleep(Duration::from_millis(1)).await;
             }

@@ -262,7 +262,8 @@ impl World {
         };
         let telemetry = Arc::new(Telemetry::default());
         let by_name = |name| source(&telemetry, name, self.in_flight);
-        let (source, mut thin) = (by_name("s"), by_name("thin"));
+        let source = by_name("s");
+        let mut thin = by_name("thin");
         Arc::get_mut(&mut thin).unwrap().policy.repeat = RepeatPolicy::Deliver;
         let gateway = Arc::new(Gateway::new(backend, clock, telemetry, timing));
         Instance {
@@ -322,7 +323,8 @@ impl World {
 }
 
 pub fn source(telemetry: &Telemetry, name: &str, in_flight: InFlightPolicy) -> Arc<Source> {
-    let (tenant, name) = (Name::new("t").unwrap(), Name::new(name).unwrap());
+    let tenant = Name::new("t").unwrap();
+    let name = Name::new(name).unwrap();
     let manifest = Manifest::parse(r#"{"v":1,"name":"acme","version":"1"}"#).unwrap();
     Arc::new(Source {
         quota: Arc::default(),

@@ -94,10 +94,8 @@ async fn an_acceptance_is_a_claim_and_a_message_at_once(bench: impl FusedBench) 
 
 async fn an_acceptance_looks_for_duplicates_inside_its_transaction(bench: impl FusedBench) {
     let key = fresh("duplicate");
-    let (first, second) = (
-        bench.acceptance(&key, "first"),
-        bench.acceptance(&key, "second"),
-    );
+    let first = bench.acceptance(&key, "first");
+    let second = bench.acceptance(&key, "second");
     let both = tokio::join!(bench.accept(&first), bench.accept(&second));
     let (new, duplicate) = match both {
         (AcceptResult::New, AcceptResult::Duplicate(claim)) => (first, claim),
@@ -110,7 +108,8 @@ async fn an_acceptance_looks_for_duplicates_inside_its_transaction(bench: impl F
 
 async fn an_open_record_is_closed_by_its_token_with_its_generation(bench: impl FusedBench) {
     let key = fresh("open");
-    let (token, mut closing) = (ClaimToken::new(), bench.acceptance(&key, "again"));
+    let token = ClaimToken::new();
+    let mut closing = bench.acceptance(&key, "again");
     let left = open(bench.now(), token, 1);
     bench.plant(&key, left.clone()).await;
     for closes in [None, Some(ClaimToken::new())] {

@@ -28,7 +28,8 @@ async fn bodies(bench: &impl QueueBench, groups: &[&str]) -> Vec<String> {
 }
 
 async fn messages_of_a_group_keep_their_order_and_all_they_carry(bench: impl QueueBench) {
-    let (a, b) = (fresh("a"), fresh("b"));
+    let a = fresh("a");
+    let b = fresh("b");
     for n in 0..10 {
         for group in [&a, &b] {
             let sent = send(&bench, &format!("{group}-{n}"), group, &format!("b{n}")).await;

@@ -89,7 +89,8 @@ fn an_authenticated_empty_push_is_queued_even_if_it_meets_the_conditions() {
 
 #[test]
 fn an_authenticated_ping_is_queued_unless_the_source_expects_it() {
-    let (token, ping) = ([("X-Token", SECRET)], r#"{"type":"ping"}"#);
+    let token = [("X-Token", SECRET)];
+    let ping = r#"{"type":"ping"}"#;
     let options = [
         ("challenge_if", "json:/type=ping"),
         ("answer", "pong"),
@@ -243,7 +244,8 @@ fn the_unsigned_checks_of_statsig_scrapfly_and_worldline_are_answered() {
 
 #[test]
 fn an_event_of_ringcentral_with_a_validation_token_is_no_handshake() {
-    let (body, asked) = (r#"{"uuid":"u1"}"#, ("Validation-Token", "c1"));
+    let body = r#"{"uuid":"u1"}"#;
+    let asked = ("Validation-Token", "c1");
     for headers in [
         &[("Validation-Token", SECRET)][..],
         &[asked, ("Verification-Token", SECRET)],

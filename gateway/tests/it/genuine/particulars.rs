@@ -203,7 +203,8 @@ fn apple_names_the_app_in_one_of_four_members() {
 
 #[test]
 fn a_retry_of_box_keeps_the_id_of_the_body() {
-    let (body, time) = (r#"{"id":"e1"}"#, "2025-10-09T08:53:20Z");
+    let body = r#"{"id":"e1"}"#;
+    let time = "2025-10-09T08:53:20Z";
     let signature = base64(&format!("{body}{time}"));
     for attempt in ["d1", "d2"] {
         let headers = [

@@ -11,7 +11,8 @@ fn by_hmac(
     media: &str,
     body: &str,
 ) -> Result<Event, String> {
-    let (target, headers) = (format!("/in/acme/orders{query}"), [("Content-Type", media)]);
+    let target = format!("/in/acme/orders{query}");
+    let headers = [("Content-Type", media)];
     let post = delivery(Method::POST, &target, &headers, body.as_bytes());
     match verdict_of("hmac", &with("hmac", options), post) {
         Verdict::Reject(rejection) => Err(rejection.reason),
@@ -25,7 +26,8 @@ fn a_signature_in_the_query_counts_with_its_pluses_escaped_or_not() {
     let mut bodies = (0..1000).map(|n| format!("[{n}]"));
     let body = bodies.find(|body| base64(body).starts_with('+')).unwrap();
     let of = |query: String| by_hmac(&options, &query, "application/json", &body).err();
-    let (good, other) = (base64(&body), base64("another body"));
+    let good = base64(&body);
+    let other = base64("another body");
     assert_eq!(of(format!("?a=1&sig={good}")), None);
     assert_eq!(of(format!("?sig={}", good.replace('+', "%2B"))), None);
     for (query, reason) in [
@@ -101,7 +103,8 @@ fn a_request_is_signed_anew_wherever_its_source_reads_signature_and_time() {
             ("signed", "{timestamp}.{body}"),
         ]
     };
-    let (timed_mac, plain_mac) = (hex("1760000000.[]"), hex("[]"));
+    let timed_mac = hex("1760000000.[]");
+    let plain_mac = hex("[]");
     for (name, options, query) in [
         (
             "hmac",
@@ -135,7 +138,8 @@ fn a_request_is_signed_anew_wherever_its_source_reads_signature_and_time() {
 
 #[test]
 fn either_header_of_mollie_may_fit_also_when_a_proxy_joins_them() {
-    let (name, body) = ("X-Mollie-Signature", r#"{"id":"event_1"}"#);
+    let name = "X-Mollie-Signature";
+    let body = r#"{"id":"event_1"}"#;
     let [good, old] = [body, "other"].map(|signed| format!("sha256={}", hex(signed)));
     for (first, second) in [(&good, &old), (&old, &good)] {
         event("mollie", &[(name, first), (name, second)], body);
@@ -149,7 +153,8 @@ fn a_url_that_was_escaped_on_its_way_is_verified_as_it_was_registered() {
     let url = "https://hooks.example/in/acme/orders?shop=ann@example.com";
     let mut source = Arc::into_inner(setup(shipped("square"))).unwrap();
     source.public_url = Some(url.into());
-    let (source, signature) = (Arc::new(source), base64(&format!("{url}{{}}")));
+    let source = Arc::new(source);
+    let signature = base64(&format!("{url}{{}}"));
     let headers = [("x-square-hmacsha256-signature", &*signature)];
     for (shop, fits) in [("ann%40example.com", true), ("bob%40example.com", false)] {
         let post = delivery(

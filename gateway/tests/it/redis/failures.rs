@@ -44,7 +44,8 @@ fn is_owner(claimed: &Result<ClaimResult, StoreError>) -> bool {
 #[tokio::test]
 async fn a_full_server_refuses_and_writes_nothing() {
     let redis = server(&["--maxmemory", "1"]);
-    let (store, mine) = (store(settings(redis.url())), request("t.s.full"));
+    let store = store(settings(redis.url()));
+    let mine = request("t.s.full");
     let refused = store.claim(&mine).await;
     assert!(
         matches!(&refused, Err(StoreError::Refused(text)) if text.contains("OOM")),
@@ -61,7 +62,8 @@ async fn a_full_server_refuses_and_writes_nothing() {
 #[tokio::test]
 async fn a_full_server_keeps_an_expired_record_as_it_was() {
     let redis = server(&[]);
-    let (store, mine) = (store(settings(redis.url())), request("t.s.expired"));
+    let store = store(settings(redis.url()));
+    let mine = request("t.s.expired");
     // Create a record that has expired but whose key still exists, because Redis deletes the key a minute later.
     let time = redis.tell(&["TIME"]).unwrap();
     let mut old = accepted(1_700_000_000_000, mine.token, 0, "old");
@@ -203,7 +205,8 @@ async fn a_connection_that_was_never_made_sent_nothing() {
 async fn an_answer_that_never_comes_is_ambiguous_and_the_next_call_gets_through() {
     let (proxy, store) = proxied(hasty).await;
     proxy.set(scripts(Plan::script([Fault::Blackhole])));
-    let (mine, asked) = (request(&fresh("silence")), Instant::now());
+    let mine = request(&fresh("silence"));
+    let asked = Instant::now();
     let lost = store.claim(&mine).await;
     assert!(matches!(lost, Err(StoreError::Ambiguous(_))), "{lost:?}");
     assert!(asked.elapsed() >= CALL);
@@ -228,7 +231,8 @@ async fn a_caller_that_gives_up_first_leaves_the_silent_connection_too() {
 #[tokio::test]
 async fn a_stopped_server_is_ambiguous_and_comes_back() {
     let redis = server(&[]);
-    let (store, mine) = (store(hasty(redis.url())), request("t.s.stopped"));
+    let store = store(hasty(redis.url()));
+    let mine = request("t.s.stopped");
     store.look(&mine.key).await.unwrap();
     redis.signal(Signal::STOP).unwrap();
     let lost = store.claim(&mine).await;
@@ -249,7 +253,8 @@ async fn a_settlement_waits_for_replicas_and_says_when_too_few_confirm() {
         wait_replicas: 1,
         ..settings(primary.url())
     };
-    let (store, mine) = (store(waiting), request("t.s.waits"));
+    let store = store(waiting);
+    let mine = request("t.s.waits");
     let settlement = settlement(&mine);
     store.claim(&mine).await.unwrap();
     confirmed(&store, &settlement).await;
@@ -290,7 +295,8 @@ async fn a_settlement_waits_for_replicas_and_says_when_too_few_confirm() {
     assert!(asked.elapsed() < CALL / 2, "{:?}", asked.elapsed());
     // After a second, one call waits for the replica again, without blocking other calls.
     tokio::time::sleep(Duration::from_secs(1)).await;
-    let (slow, asked) = (store.settle(&late), Instant::now());
+    let slow = store.settle(&late);
+    let asked = Instant::now();
     let (few, look) = tokio::join!(slow, async {
         store.look("t.s.late").await.unwrap();
         asked.elapsed()

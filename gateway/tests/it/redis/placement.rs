@@ -66,7 +66,8 @@ async fn follows_a_moving_slot(cluster: &RedisCluster) {
         .iter()
         .position(|node| holds(node, &key("before")));
     let home = home.unwrap();
-    let (from, to) = (&cluster.nodes[home], &cluster.nodes[(home + 1) % 3]);
+    let from = &cluster.nodes[home];
+    let to = &cluster.nodes[(home + 1) % 3];
     let slot = from
         .tell(&["CLUSTER", "KEYSLOT", &server_key(&key("before"))])
         .unwrap();
@@ -87,7 +88,8 @@ async fn follows_a_moving_slot(cluster: &RedisCluster) {
         "{again:?}"
     );
 
-    let (port, old) = (to.address().port().to_string(), server_key(&key("before")));
+    let port = to.address().port().to_string();
+    let old = server_key(&key("before"));
     from.tell(&["MIGRATE", "127.0.0.1", &port, &old, "0", "5000"])
         .unwrap();
     for node in [to, from] {

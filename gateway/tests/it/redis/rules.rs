@@ -85,7 +85,8 @@ impl Run {
     }
 
     fn settlement(&mut self, generation: u32) -> Settlement {
-        let (token, answer) = (self.token(), self.random.u32(..1000).to_string());
+        let token = self.token();
+        let answer = self.random.u32(..1000).to_string();
         let mut claim = match self.random.u32(..4) {
             0 => open(self.now, token, generation),
             _ => accepted(self.now, token, generation, &answer),
@@ -153,10 +154,8 @@ fn near(claim: &Claim, other: &Claim, tokens: &[ClaimToken]) -> Claim {
 
 #[tokio::test]
 async fn random_sequences_have_the_outcomes_of_the_rules() {
-    let (redis, memory) = (
-        store(settings(shared().url())),
-        MemoryStore::new(Arc::new(SystemClock)),
-    );
+    let redis = store(settings(shared().url()));
+    let memory = MemoryStore::new(Arc::new(SystemClock));
     for seed in 0..SEQUENCES {
         let mut run = Run {
             random: fastrand::Rng::with_seed(seed),

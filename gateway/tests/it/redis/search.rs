@@ -18,7 +18,8 @@ async fn a_search_reads_every_page_under_a_prefix_with_glob_characters() {
     let claim = accepted(SystemClock.wall_ms(), ClaimToken::new(), 0, "first");
     for number in 0..1200 {
         let name = format!("t/s/{number}~{}", claim.body_sha256);
-        let (key, claim) = (event(&name).claim_key().to_owned(), claim.clone());
+        let key = event(&name).claim_key().to_owned();
+        let claim = claim.clone();
         prefixed.settle(&Settlement { key, claim }).await.unwrap();
     }
     let events: Vec<_> = (0..20).map(|id| event(&format!("t/s/{id}"))).collect();

@@ -233,7 +233,8 @@ async fn tls_trusts_the_authorities_that_were_named() {
 
 #[tokio::test]
 async fn a_record_can_be_read_by_a_person_and_goes_by_itself() {
-    let (store, mine) = (store(settings(shared().url())), request(&fresh("readable")));
+    let store = store(settings(shared().url()));
+    let mine = request(&fresh("readable"));
     assert!(matches!(
         store.claim(&mine).await,
         Ok(ClaimResult::Owner(_))

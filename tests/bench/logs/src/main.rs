@@ -48,7 +48,8 @@ fn measure(open: OpenWriter, batch_size: usize, commits: usize) -> Result<Round>
     for message in &mut batch {
         message.value.resize_with(MESSAGE_BYTES, || random.u8(..));
     }
-    let (mut sequence, mut latencies) = (0_u64, Vec::with_capacity(commits));
+    let mut sequence = 0_u64;
+    let mut latencies = Vec::with_capacity(commits);
     // Otherwise this round would pay for deleting the files of the previous one.
     rustix::fs::sync();
     for _ in 0..commits {

@@ -139,7 +139,8 @@ fn fjall(directory: &Path) -> Result<Writer> {
 
 /// One write and one sync for each batch, without checksums.
 fn plain_file(directory: &Path) -> Result<Writer> {
-    let (mut file, mut buffer) = (File::create(directory.join("log"))?, Vec::new());
+    let mut file = File::create(directory.join("log"))?;
+    let mut buffer = Vec::new();
     Ok(Box::new(move |batch| {
         buffer.clear();
         for message in batch {

@@ -96,7 +96,8 @@ async fn row(
     provider: &mut Provider,
     application: &Application,
 ) -> Result<[f64; 5]> {
-    let (before, began) = (gateway.cpu_time()?, Instant::now());
+    let before = gateway.cpu_time()?;
+    let began = Instant::now();
     let [p50, p99, arrival_p50, arrival_p99] =
         application.latencies(provider, RATE, DURATION).await?;
     let cores = gateway

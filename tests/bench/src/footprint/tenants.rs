@@ -44,7 +44,8 @@ async fn start(
     let directory = tempfile::tempdir()?;
     // The first start fills the cache.
     Program::serve(program, directory.path(), &config(1, settings, "old"))?.stop()?;
-    let (text, began) = (config(tenants, settings, "old"), Instant::now());
+    let text = config(tenants, settings, "old");
+    let began = Instant::now();
     let gateway = Program::serve(program, directory.path(), &text)?;
     let ready = ms(began.elapsed());
     sleep(SETTLE).await;
@@ -68,7 +69,8 @@ async fn start(
     }
     let reload = ms(began.elapsed());
     sleep(SETTLE * 2).await;
-    let (after, peak) = (gateway.mebibytes("VmRSS:")?, gateway.mebibytes("VmHWM:")?);
+    let after = gateway.mebibytes("VmRSS:")?;
+    let peak = gateway.mebibytes("VmHWM:")?;
     let (_, page) = hookgate_listeners::client::get(gateway.addresses[1], "/metrics").await?;
     table.push(
         tenants.to_string(),
@@ -105,7 +107,8 @@ pub async fn measure(program: &str, tenants: u32, settings: &str) -> Result<()> 
     let events = Events::sign(ROUNDS * EVENTS, DISTINCT);
     let mut providers =
         [&one.0, &many.0].map(|gateway| Provider::new(gateway.addresses[0], &events));
-    let (mut rounds, mut order) = (Vec::new(), [0_usize, 1]);
+    let mut rounds = Vec::new();
+    let mut order = [0_usize, 1];
     for _ in 0..ROUNDS {
         let mut rates = [0.0_f64; 2];
         for index in order {

@@ -38,12 +38,10 @@ const COMMANDS: [&str; 10] = [
 ];
 
 fn records(n: u32, tenants: u32) -> [Record; 2] {
-    let (delivery, now, tenant, key) = (
-        Uuid::now_v7(),
-        SystemClock.wall_ms(),
-        format!("t{}", n % tenants),
-        n % 4000,
-    );
+    let delivery = Uuid::now_v7();
+    let now = SystemClock.wall_ms();
+    let tenant = format!("t{}", n % tenants);
+    let key = n % 4000;
     let id = if n == 7 {
         Uuid::from_u128(7)
     } else {
@@ -106,13 +104,14 @@ fn time(gateway: &str, config: &Path, command: &str) -> Result<Duration> {
             .arg("--config")
             .arg(config)
             .output()?;
-        match output.status.success() && String::from_utf8_lossy(&output.stdout).contains("/gh") {
-            true => Ok(began.elapsed()),
-            false => Err(format!(
+        if output.status.success() && String::from_utf8_lossy(&output.stdout).contains("/gh") {
+            Ok(began.elapsed())
+        } else {
+            Err(format!(
                 "`{command}` found nothing: {}",
                 String::from_utf8_lossy(&output.stderr)
             )
-            .into()),
+            .into())
         }
     };
     Ok(median((0..REPETITIONS).map(run).collect::<Result<_>>()?))
@@ -152,7 +151,8 @@ fn columns(gateway: &str, section: &str, events: u32) -> Result<Vec<(Vec<Duratio
     let directory = tempfile::tempdir()?;
     let config = directory.path().join("hookgate.toml");
     std::fs::write(&config, section)?;
-    let ((mut store, retention), mut columns) = (open(&config)?, Vec::new());
+    let (mut store, retention) = open(&config)?;
+    let mut columns = Vec::new();
     for range in [0..events / 10, events / 10..events] {
         fill(&mut store, retention, range.clone(), 100)?;
         let size = store.maintain(retention, SystemClock.wall_ms())?.size / u64::from(range.end);

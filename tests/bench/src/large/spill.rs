@@ -47,7 +47,8 @@ fn print_row(name: &str, events: u32, elapsed: Duration) {
 
 /// Sends the events, numbered from `first` within each key, and returns the elapsed time.
 async fn send(gateway: &Program, first: u32) -> Result<Duration> {
-    let (began, mut senders) = (Instant::now(), JoinSet::new());
+    let began = Instant::now();
+    let mut senders = JoinSet::new();
     for key in 0..KEYS {
         let mut connection = connect(gateway.addresses[0]).await?;
         senders.spawn(async move {
@@ -59,8 +60,9 @@ async fn send(gateway: &Program, first: u32) -> Result<Duration> {
             true
         });
     }
-    match senders.join_all().await.contains(&false) {
-        true => Err("an event was rejected".into()),
-        false => Ok(began.elapsed()),
+    if senders.join_all().await.contains(&false) {
+        Err("an event was rejected".into())
+    } else {
+        Ok(began.elapsed())
     }
 }

@@ -54,7 +54,8 @@ impl Variant<'_> {
         config: &Path,
         application: SocketAddr,
     ) -> Result<Program> {
-        let (mut route, mut destination) = (self.route.clone(), self.destination.clone());
+        let mut route = self.route.clone();
+        let mut destination = self.destination.clone();
         route["to"] = json!(["app"]);
         destination["url"] = json!(format!("http://{application}"));
         destination["allow_private"] = json!(true);
@@ -111,11 +112,10 @@ impl Variant<'_> {
 /// `redact` is that transform as a file, which gets a new instance for each event, as a user's transform does.
 #[tokio::main(flavor = "current_thread")]
 pub async fn compare(gateway: &str, redact: &str, rounds: &str) -> Result<()> {
-    let (cache, none) = (tempfile::tempdir()?, json!({}));
-    let (filter, template) = (
-        json!({ "when": FILTER }),
-        json!({ "template": { "body": TEMPLATE } }),
-    );
+    let cache = tempfile::tempdir()?;
+    let none = json!({});
+    let filter = json!({ "when": FILTER });
+    let template = json!({ "template": { "body": TEMPLATE } });
     let transform = |name: &Path| json!({ "transform": name, "transform_options": { "fields": ["field_07", "/repository/id"] } });
     let variants = [
         ("plain", false, &none, &none),

@@ -13,10 +13,8 @@ use crate::worker;
 /// Compares sampling ratios with no tracing, and with other builds.
 #[tokio::main(flavor = "current_thread")]
 pub async fn compare(gateway: &str, others: &[&str]) -> Result<()> {
-    let (listener, exports) = (
-        TcpListener::bind("127.0.0.1:0").await?,
-        Arc::new(Semaphore::new(0)),
-    );
+    let listener = TcpListener::bind("127.0.0.1:0").await?;
+    let exports = Arc::new(Semaphore::new(0));
     let collector = listener.local_addr()?;
     tokio::spawn(worker::destination(
         listener,

@@ -116,7 +116,9 @@ async fn check_parking(
     shop: &Destination,
     accepted_events: &Keys,
 ) -> Result<(), Failure> {
-    let (key, poison, mut due) = (key_of(POISONED), event_of(POISON), accepted_events.clone());
+    let key = key_of(POISONED);
+    let poison = event_of(POISON);
+    let mut due = accepted_events.clone();
     let events = due.entry(key.clone()).or_default();
     let position = events.iter().position(|event| *event == poison);
     let waiting = events
@@ -180,9 +182,10 @@ async fn command(directory: &Path, line: &str) -> Result<[String; 2], Failure> {
     let output = within(STEP_TIMEOUT, &format!("`hookgate {line}` to exit"), run).await?;
     let printed =
         [output.stderr, output.stdout].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
-    match output.status.success() {
-        true => Ok(printed),
-        false => Err(format!("`hookgate {line}` failed:\n{}", printed.concat().trim_end()).into()),
+    if output.status.success() {
+        Ok(printed)
+    } else {
+        Err(format!("`hookgate {line}` failed:\n{}", printed.concat().trim_end()).into())
     }
 }
 

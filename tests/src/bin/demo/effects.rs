@@ -32,7 +32,8 @@ impl Count {
             effects: effects.len(),
             ..Self::default()
         };
-        let (mut had, mut latest) = (HashSet::new(), HashMap::new());
+        let mut had = HashSet::new();
+        let mut latest = HashMap::new();
         for effect in effects {
             match positions.get(effect) {
                 None => count.unexpected += 1,

@@ -26,7 +26,8 @@ impl Report {
         self.deliveries += 1;
         self.failures += usize::from(!is_expected);
         self.accepted_events += usize::from(response.status == 202);
-        let (verdict, status) = (verdict(response), response.status);
+        let verdict = verdict(response);
+        let status = response.status;
         let mark = if is_expected { "" } else { "  <-- unexpected" };
         print_line(&format!("  {description:<58} {verdict:<22} {status}{mark}"));
     }

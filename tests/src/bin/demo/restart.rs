@@ -82,14 +82,18 @@ async fn provide(
     for id in &ids {
         let total = if id == POISON { TOTAL_AS_TEXT } else { TOTAL };
         let delivery = order(id, customer, total, now());
-        let (ingress, progress) = (ingress.clone(), progress.clone());
+        let ingress = ingress.clone();
+        let progress = progress.clone();
         until(&format!("a 2xx response to {id}"), async move || {
             let address = *ingress.borrow();
             let response = Connection::to(address).deliver(&delivery).await;
             let is_success = response.is_ok_and(|response| response.is_success());
-            progress.send_modify(|so_far| match is_success {
-                true => so_far.accepted_events += 1,
-                false => so_far.retries += 1,
+            progress.send_modify(|so_far| {
+                if is_success {
+                    so_far.accepted_events += 1;
+                } else {
+                    so_far.retries += 1;
+                }
             });
             Ok(is_success)
         })
@@ -113,10 +117,8 @@ async fn show_queue(
     let mut by_source: BTreeMap<String, Vec<String>> = BTreeMap::new();
     let mut times: HashMap<(String, String), usize> = HashMap::new();
     for event in &events {
-        let (source, id) = (
-            attribute(event, "ce-source"),
-            provider_id(&event["attributes"]),
-        );
+        let source = attribute(event, "ce-source");
+        let id = provider_id(&event["attributes"]);
         *times.entry((source.clone(), id.clone())).or_default() += 1;
         by_source.entry(source).or_default().push(id);
     }
@@ -132,7 +134,8 @@ async fn show_queue(
         .iter()
         .filter(|(source, _)| !source.starts_with("/published"))
     {
-        let (first, last) = (&ids[0], &ids[ids.len() - 1]);
+        let first = &ids[0];
+        let last = &ids[ids.len() - 1];
         print_line(&format!(
             "  {source:<28} {:>8}  {first:.24} .. {last:.24}",
             ids.len()

@@ -46,10 +46,8 @@ pub async fn run_scenario() -> Result<[String; 4], Failure> {
     let long_wait = replicas(&primary, &replica, Duration::from_secs(3)).await?;
 
     // `token` returns an error inside the writing transaction, so the premature token is taken on a second connection.
-    let (mut writer, mut other) = (
-        short_wait.primary().get().await?,
-        short_wait.primary().get().await?,
-    );
+    let mut writer = short_wait.primary().get().await?;
+    let mut other = short_wait.primary().get().await?;
     writer
         .batch_execute("BEGIN; UPDATE users SET name = 'the new name'")
         .await?;
@@ -94,7 +92,8 @@ async fn read(replicas: &Replicas<Pool>, token: Option<Token>) -> Result<String,
     let route = replicas.read(token).await?;
     let client = route.pool().get().await?;
     let row = client.query_one("SELECT name FROM users", &[]).await?;
-    let (name, server): (&str, _) = (row.try_get(0)?, route.server());
+    let name: &str = row.try_get(0)?;
+    let server = route.server();
     Ok(format!(
         "{name}, from the {server} ({} ms)",
         begun.elapsed().as_millis()

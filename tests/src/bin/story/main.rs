@@ -62,7 +62,8 @@ async fn run() -> Result<(), Failure> {
 }
 
 async fn story(directory: &Path) -> Result<(), Failure> {
-    let (begun, mut table) = (Instant::now(), Table::default());
+    let begun = Instant::now();
+    let mut table = Table::default();
     print_line(HEAD);
     let stage = Environment::new(directory)?;
     print_line(&table.add(

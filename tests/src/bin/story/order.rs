@@ -89,10 +89,8 @@ impl Orders {
         let active = self.active.fetch_add(1, Relaxed) + 1;
         self.max_active.fetch_max(active, Relaxed);
         sleep(Duration::from_millis(change.takes_ms)).await;
-        let (update, client) = (
-            "UPDATE orders SET state = $2, version = $3 WHERE id = $1",
-            &self.sql.client,
-        );
+        let update = "UPDATE orders SET state = $2, version = $3 WHERE id = $1";
+        let client = &self.sql.client;
         client
             .execute(update, &[&change.order, &change.state, &change.version])
             .await?;
@@ -104,7 +102,8 @@ impl Orders {
     async fn apply_if_next(self: Arc<Self>, change: Change) -> Handled {
         let version = "SELECT version FROM orders WHERE id = $1";
         let has = self.sql.client.query_one(version, &[&change.order]).await?;
-        let (has, state) = (has.try_get(0)?, &change.state);
+        let has = has.try_get(0)?;
+        let state = &change.state;
         let checked = guard::expect_next(has, change.version);
         let verdict = match checked {
             Ok(()) => format!("accepts {state}"),
@@ -122,7 +121,8 @@ impl Orders {
     /// Returns the orders' states, and the time from the start of the first handler to the end of the last.
     async fn result(&self) -> String {
         let states = "SELECT string_agg(format('%s %s v%s', id, state, version), ', ' ORDER BY id) FROM orders";
-        let (states, times) = (self.sql.ask(states).await, self.times.lock().await);
+        let states = self.sql.ask(states).await;
+        let times = self.times.lock().await;
         let span = times.first().zip(times.last());
         let took = span.map_or(0, |(first, last)| (*last - *first).as_millis());
         format!("{states} ({took} ms)")
@@ -151,7 +151,8 @@ async fn filled(stage: &Environment, name: &str) -> Result<Instance, Failure> {
 
 /// Receives the four events as one batch and handles `concurrency` of them concurrently.
 async fn naive(stage: &Environment, name: &str, concurrency: usize) -> Result<String, Failure> {
-    let (site, orders) = (filled(stage, name).await?, Orders::new(stage).await?);
+    let site = filled(stage, name).await?;
+    let orders = Orders::new(stage).await?;
     for messages in Queue::of(&site).batch().await?.chunks(concurrency) {
         let mut handlers = JoinSet::new();
         for message in messages {
@@ -163,7 +164,8 @@ async fn naive(stage: &Environment, name: &str, concurrency: usize) -> Result<St
 }
 
 async fn per_key(stage: &Environment) -> Result<String, Failure> {
-    let (site, orders) = (filled(stage, "per-key").await?, Orders::new(stage).await?);
+    let site = filled(stage, "per-key").await?;
+    let orders = Orders::new(stage).await?;
     let shared = Arc::clone(&orders);
     let handler = move |event| {
         let orders = Arc::clone(&shared);
@@ -179,7 +181,8 @@ async fn per_key(stage: &Environment) -> Result<String, Failure> {
 /// Delivers Shipped before Paid. The two events have different ordering keys, because otherwise Paid would wait for
 /// Shipped.
 async fn guarded(stage: &Environment) -> Result<String, Failure> {
-    let (site, orders) = (stage.site("guard").await?, Orders::new(stage).await?);
+    let site = stage.site("guard").await?;
+    let orders = Orders::new(stage).await?;
     let shared = Arc::clone(&orders);
     let handler = move |event| {
         let orders = Arc::clone(&shared);

@@ -47,7 +47,8 @@ async fn rounds(
     let mut lags = Vec::new();
     for round in ROUNDS {
         for customer in CUSTOMERS {
-            let (id, key) = (format!("{customer}-{round}"), one_key.unwrap_or(customer));
+            let id = format!("{customer}-{round}");
+            let key = one_key.unwrap_or(customer);
             site.send(&json!({"id": id, "key": key})).await?;
         }
         settled().await?;
@@ -59,7 +60,8 @@ async fn rounds(
 pub async fn run_scenario(stage: &Environment) -> Result<[String; 4], Failure> {
     let naive = naive(stage).await?;
 
-    let (site, shop) = (stage.site("parking").await?, Destination::default());
+    let site = stage.site("parking").await?;
+    let shop = Destination::default();
     shop.reject_if(body_check);
     let config = format!(
         "queue = {{ url = '{}', access_key = '{ACCESS_KEY}', secret = 'file:../secret' }}\n\
@@ -73,20 +75,23 @@ pub async fn run_scenario(stage: &Environment) -> Result<[String; 4], Failure> {
     let _worker = Worker::start(&site.directory, &[]).await?;
     let lags = rounds(&site, None, async || site.until_drained().await).await?;
     let have_all = |customer: &&str| effects(&shop, customer) == ROUNDS;
-    let others = match CUSTOMERS[1..].iter().all(have_all) {
-        true => format!("other keys continue (lag {})", listed(&lags)),
-        false => format!(
+    let others = if CUSTOMERS[1..].iter().all(have_all) {
+        format!("other keys continue (lag {})", listed(&lags))
+    } else {
+        format!(
             "other keys are missing events; delivered: {:?}",
             shop.called()
-        ),
+        )
     };
 
     let parked: Value =
         serde_json::from_slice(&run_command(&site, &["parked", "list", "--json"]).await?)?;
-    let (parked, done) = (&parked["keys"][0], effects(&shop, "ann"));
-    let waiting = match parked["first"] == POISON && done == [1] {
-        true => format!("are held ({} events, from {POISON})", parked["events"]),
-        false => format!("delivered: {done:?}; parked: {parked}"),
+    let parked = &parked["keys"][0];
+    let done = effects(&shop, "ann");
+    let waiting = if parked["first"] == POISON && done == [1] {
+        format!("are held ({} events, from {POISON})", parked["events"])
+    } else {
+        format!("delivered: {done:?}; parked: {parked}")
     };
 
     shop.recover();
@@ -100,7 +105,8 @@ pub async fn run_scenario(stage: &Environment) -> Result<[String; 4], Failure> {
 
 /// Consumes a single message group in order, like a log partition, and retries a failing event forever.
 async fn naive(stage: &Environment) -> Result<String, Failure> {
-    let (site, rejections) = (stage.site("partition").await?, AtomicUsize::new(0));
+    let site = stage.site("partition").await?;
+    let rejections = AtomicUsize::new(0);
     let queue = Queue::of(&site);
     let consumer = async {
         loop {
@@ -121,9 +127,10 @@ async fn naive(stage: &Environment) -> Result<String, Failure> {
         .await
     };
     let lags = with_consumer(consumer, rounds(&site, Some("partition"), settled)).await?;
-    Ok(match lags.is_sorted_by(|before, after| before < after) {
-        true => format!("the lag grows ({})", listed(&lags)),
-        false => format!("the lag is {lags:?}"),
+    Ok(if lags.is_sorted_by(|before, after| before < after) {
+        format!("the lag grows ({})", listed(&lags))
+    } else {
+        format!("the lag is {lags:?}")
     })
 }
 

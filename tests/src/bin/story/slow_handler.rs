@@ -94,7 +94,8 @@ async fn deliver(to: SocketAddr) -> Result<String, Failure> {
     for attempt in 1..=ATTEMPTS {
         let mut stream = TcpStream::connect(to).await?;
         stream.write_all(&request).await?;
-        let (sent, mut response) = (Instant::now(), Vec::new());
+        let sent = Instant::now();
+        let mut response = Vec::new();
         let read = timeout(PROVIDER_TIMEOUT, stream.read_to_end(&mut response)).await;
         if read.ok().transpose()?.is_none() {
             timed_out.push(stream);

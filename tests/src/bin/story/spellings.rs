@@ -38,10 +38,8 @@ const SPELLINGS: [&str; 4] = [
 pub async fn run_scenario(stage: &Environment) -> Result<[String; 4], Failure> {
     let endpoint = naive::endpoint(async |headers, body| verify_parsed(&headers, &body)).await?;
     let site = stage.site("spellings").await?;
-    let (gateway, spellings) = (
-        site.gateway.ingress,
-        SPELLINGS.map(|body| signed(body, now())),
-    );
+    let gateway = site.gateway.ingress;
+    let spellings = SPELLINGS.map(|body| signed(body, now()));
     let naive = statuses(endpoint, &spellings).await?;
     let correct = statuses(gateway, &spellings).await?;
     let old = statuses(gateway, &[signed(SPELLINGS[0], now() - 600)]).await?;
@@ -64,16 +62,19 @@ fn verify_parsed(headers: &HeaderMap, body: &Bytes) -> StatusCode {
     let header = |name| headers.get(name).and_then(|value| value.to_str().ok());
     let parsed: Value = serde_json::from_slice(body).unwrap_or_default();
     let at = header(TIMESTAMP).unwrap_or_default();
-    match header(SIGNATURE) == Some(&signature(at, parsed.to_string().as_bytes())) {
-        true => StatusCode::OK,
-        false => StatusCode::UNAUTHORIZED,
+    if header(SIGNATURE) == Some(&signature(at, parsed.to_string().as_bytes())) {
+        StatusCode::OK
+    } else {
+        StatusCode::UNAUTHORIZED
     }
 }
 
 /// Sends the deliveries and returns their statuses. A provider treats all 2xx codes alike, so the exact codes go in
 /// parentheses, where they are not compared.
 async fn statuses(to: SocketAddr, deliveries: &[Signed]) -> Result<String, Failure> {
-    let (mut provider, mut all, mut successes) = (Connection::to(to), Vec::new(), Vec::new());
+    let mut provider = Connection::to(to);
+    let mut all = Vec::new();
+    let mut successes = Vec::new();
     for delivery in deliveries {
         let response = provider.deliver(delivery).await?;
         if response.is_success() {
@@ -84,8 +85,9 @@ async fn statuses(to: SocketAddr, deliveries: &[Signed]) -> Result<String, Failu
         }
     }
     successes.dedup();
-    Ok(match successes.is_empty() {
-        true => all.join(", "),
-        false => format!("{} ({})", all.join(", "), successes.join(", ")),
+    Ok(if successes.is_empty() {
+        all.join(", ")
+    } else {
+        format!("{} ({})", all.join(", "), successes.join(", "))
     })
 }

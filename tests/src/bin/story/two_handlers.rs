@@ -93,10 +93,8 @@ async fn correct(stage: &Environment) -> Result<String, Failure> {
         );
         with_consumer(async { Ok(consumer.await?) }, site.until_drained()).await
     };
-    let (one, other) = (
-        stage.site("handler-1").await?,
-        stage.site("handler-2").await?,
-    );
+    let one = stage.site("handler-1").await?;
+    let other = stage.site("handler-2").await?;
     tokio::try_join!(consume(&one), consume(&other))?;
 
     let table = "hookgate.processed_events";

@@ -73,9 +73,10 @@ pub fn describe_request(headers: &HeaderMap, body: &[u8]) -> Value {
         "webhook-timestamp",
     ];
     let headers = headers.iter().map(|(name, value)| {
-        let value = match VARYING.contains(&name.as_str()) {
-            true => "(varies)",
-            false => value.to_str().expect("text"),
+        let value = if VARYING.contains(&name.as_str()) {
+            "(varies)"
+        } else {
+            value.to_str().expect("text")
         };
         (name.to_string(), json!(value))
     });
@@ -97,7 +98,8 @@ pub struct Deployment {
 impl Deployment {
     /// Starts the gateway, on a copy of the release's data if that has been recorded. The parking store is empty.
     pub async fn start(release: &str, store: ParkingStore) -> Self {
-        let (directory, fixtures) = (setup::directory(), store.fixtures(release));
+        let directory = setup::directory();
+        let fixtures = store.fixtures(release);
         let remote = RemoteStore::create(store).await;
         let configure = |file: PathBuf, values: &[(&str, &str)]| {
             let mut text = fs::read_to_string(&file).expect("a configuration");
@@ -115,7 +117,8 @@ impl Deployment {
             &[("@PLUGIN_CACHE@", setup::PLUGIN_CACHE)],
         );
         let gateway = Gateway::serve(directory.path(), &SECRETS).await;
-        let (ledger, mailer) = (Destination::default(), Destination::default());
+        let ledger = Destination::default();
+        let mailer = Destination::default();
         let address = async |of: &Destination| of.listen().await.expect("a port").to_string();
         configure(
             fixtures.join("worker.toml"),

@@ -146,7 +146,8 @@ async fn migrated(directory: &Path) -> Gateway {
 async fn kill_at_every_step(directory: &Path, original: &Path, check: impl AsyncFn(&Gateway)) {
     let data = directory.join("data");
     for (point, minimum) in FAIL_POINTS {
-        let (mut kills, mut was_killed) = (0, true);
+        let mut kills = 0;
+        let mut was_killed = true;
         while was_killed {
             copy(original, &data);
             let action = format!("{point}={kills}*off->return");
@@ -202,7 +203,8 @@ async fn assert_consumed_state(gateway: &Gateway, hidden_until: u64) {
             "{id}"
         );
     }
-    let (events, before) = (gateway.queued().await, &state["queued"]);
+    let events = gateway.queued().await;
+    let before = &state["queued"];
     let in_flight = json!({"receives": 2, "visible_at": hidden_until});
     assert_eq!(events.len(), 2);
     assert!(
@@ -271,7 +273,8 @@ async fn a_migration_without_space_keeps_the_old_file_and_succeeds_once_there_is
     assert_eq!(count_old_messages(disk.path()).unwrap(), COUNT);
 
     file.set_len(0).unwrap();
-    let (gateway, fixtures) = (migrated(&release).await, release.join("drained"));
+    let gateway = migrated(&release).await;
+    let fixtures = release.join("drained");
     let added = usize::try_from(COUNT).unwrap() - read(&fixtures.join("events.json")).len();
     assert_intact(&gateway, &fixtures, added).await;
     gateway.kill().await.unwrap();
@@ -304,7 +307,8 @@ async fn a_damaged_old_file_is_rejected_and_kept() {
 #[tokio::test]
 async fn a_backup_of_format_1_is_migrated_only_after_it_is_restored() {
     let (_directory, release) = first_release();
-    let (data, fixtures) = (release.join("data"), release.join("killed"));
+    let data = release.join("data");
+    let fixtures = release.join("killed");
     copy(&fixtures.join("data"), &data);
     let before = fs::read(data.join(DATABASE)).unwrap();
     let output = run(&release, &["backup", "copy"]).await;

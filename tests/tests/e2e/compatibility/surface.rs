@@ -11,7 +11,8 @@ use crate::setup;
 
 /// Runs a command line such as `hookgate plugin --help` in an empty directory.
 async fn output(line: &str) -> String {
-    let (directory, mut words) = (setup::directory(), line.split(' '));
+    let directory = setup::directory();
+    let mut words = line.split(' ');
     let mut command = Command::new(built(words.next().expect("a program")));
     command.args(words).current_dir(directory.path());
     cli::expect(&mut command, 0).await.stdout
@@ -19,12 +20,11 @@ async fn output(line: &str) -> String {
 
 /// Returns every command, alone and with each of its long flags.
 async fn commands_and_flags() -> Vec<String> {
-    let (mut names, mut unvisited) = (
-        Vec::new(),
-        vec!["hookgate".to_owned(), "hookgate-worker".to_owned()],
-    );
+    let mut names = Vec::new();
+    let mut unvisited = vec!["hookgate".to_owned(), "hookgate-worker".to_owned()];
     while let Some(command) = unvisited.pop() {
-        let (help, mut heading) = (output(&format!("{command} --help")).await, "");
+        let help = output(&format!("{command} --help")).await;
+        let mut heading = "";
         for line in help.lines().filter(|line| !line.is_empty()) {
             let text = line.trim_start();
             let mut words = text.split(' ');

@@ -121,10 +121,12 @@ async fn eight_consumers_get_each_message_once_and_in_order(gateway: &QueueSite,
     for id in &sent {
         gateway.accept(&[id]).await;
     }
-    let (done, all) = (Arc::new(Mutex::new(Vec::new())), sent.len());
+    let done = Arc::new(Mutex::new(Vec::new()));
+    let all = sent.len();
     let mut consumers = JoinSet::new();
     for max in 1..=8 {
-        let (queue, done) = (queue.clone(), Arc::clone(&done));
+        let queue = queue.clone();
+        let done = Arc::clone(&done);
         consumers.spawn(async move {
             while done.lock().expect("no panic").len() < all {
                 for one in queue.receive(max).await.chunks(1) {

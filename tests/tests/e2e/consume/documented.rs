@@ -135,7 +135,8 @@ async fn the_consumer_in_typescript_type_checks_and_works_as_documented() {
 async fn the_aws_cli_receives_and_deletes_a_message() {
     let consumed = QueueSite::start("").await;
     assert_eq!(consumed.deliver("a1", "ann").await, 202);
-    let (python, aws) = (python(), installed("venv/bin/aws"));
+    let python = python();
+    let aws = installed("venv/bin/aws");
     let aws = aws.display().to_string();
     let endpoint = format!("http://{}", consumed.queue());
     let url = format!("{endpoint}/000000000000/events.fifo");

@@ -68,10 +68,8 @@ async fn a_signed_request_that_is_no_operation_here_is_rejected() {
             "upgrade the SDK",
         ),
     ] {
-        let (call, body) = (
-            gateway.consumer().sqs.list_queues().customize(),
-            body.to_owned(),
-        );
+        let call = gateway.consumer().sqs.list_queues().customize();
+        let body = body.to_owned();
         let call = call.mutate_request(move |request| {
             let headers = request.headers_mut();
             match operation {

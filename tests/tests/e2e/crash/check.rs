@@ -130,10 +130,8 @@ fn mixed_groups(events: &[Event], positions: &[Option<usize>], queue: &[Message]
     let mut theirs: BTreeMap<(&str, &str), HashSet<&str>> = BTreeMap::new();
     for (event, position) in events.iter().zip(positions) {
         let Some(position) = position else { continue };
-        let (group, queued) = (
-            (event.source, event.group.as_str()),
-            queue[*position].group.as_str(),
-        );
+        let group = (event.source, event.group.as_str());
+        let queued = queue[*position].group.as_str();
         ours.entry(queued).or_default().insert(group);
         theirs.entry(group).or_default().insert(queued);
     }
@@ -158,7 +156,8 @@ fn out_of_order(events: &[Event], seen: &[EventLog], positions: &[Option<usize>]
             );
             let kept = !matches!((positions[a], positions[b]), (Some(a), Some(b)) if a >= b);
             if same_group && accepted && !kept {
-                let (first, second) = (name(first), name(second));
+                let first = name(first);
+                let second = name(second);
                 errors.push(format!(
                     "{first} was acknowledged before {second} was sent, and follows it"
                 ));
@@ -231,7 +230,8 @@ mod tests {
 
     #[test]
     fn every_kind_of_violation_is_detected() {
-        let (a, b) = (message("a", "d-a"), message("b", "d-b"));
+        let a = message("a", "d-a");
+        let b = message("b", "d-b");
         let other_group = Message {
             group: "run.orders.customer-2".into(),
             ..b.clone()

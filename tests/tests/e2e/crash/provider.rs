@@ -61,7 +61,8 @@ impl Providers {
     pub fn begin(self: &Arc<Self>) -> JoinSet<()> {
         let mut all = JoinSet::new();
         for (number, steps) in self.plan.providers.iter().enumerate() {
-            let (providers, steps) = (Arc::clone(self), steps.clone());
+            let providers = Arc::clone(self);
+            let steps = steps.clone();
             let mut line = Sender::new(Arc::clone(self), number as u64);
             all.spawn(async move {
                 for step in steps {

@@ -48,7 +48,9 @@ async fn symlink_swaps_under_load_fail_no_request() {
     };
     swap("0");
     let gateway = site.serve().await;
-    let (client, done, sent) = (authority.client(None), Cell::new(false), Cell::new(0_u32));
+    let client = authority.client(None);
+    let done = Cell::new(false);
+    let sent = Cell::new(0_u32);
     let open = client
         .handshake(connect(1, gateway.ingress).await, HOST)
         .await
@@ -180,7 +182,8 @@ async fn expiry_is_a_warning_unless_most_of_a_short_lifetime_is_left() {
 
 #[tokio::test]
 async fn a_certificate_in_secrets_manager_is_rotated() {
-    let (aws, authority) = (Account::new().await, Authority::new());
+    let aws = Account::new().await;
+    let authority = Authority::new();
     let store = async |operation: &str| {
         let new = authority.issue(HOST);
         let value = json!({ "pem": new.certificate, "key": new.key }).to_string();
@@ -194,10 +197,8 @@ async fn a_certificate_in_secrets_manager_is_rotated() {
     let first = store("CreateSecret").await;
     let keys =
         "[server]\ntls_certificate = 'secretsmanager:tls#pem'\ntls_key = 'secretsmanager:tls#key'";
-    let (head, source) = (
-        setup::head().replace("[server]", keys),
-        setup::github("acme", "SECRET"),
-    );
+    let head = setup::head().replace("[server]", keys);
+    let source = setup::github("acme", "SECRET");
     aws.upload(&format!("{head}[aws]\nsecret_refresh = '100ms'\n{source}"))
         .await;
     let gateway = aws.serve().await;

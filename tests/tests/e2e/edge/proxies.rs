@@ -45,7 +45,8 @@ async fn assert_senders_are_known(authority: &Authority, proxy: SocketAddr) {
 async fn nginx_reports_the_sender() {
     let (site, authority) = tls_site(&[&settings("### nginx")]).await;
     let gateway = site.serve().await;
-    let (address, directory) = (free_address(), site.path().to_str().unwrap());
+    let address = free_address();
+    let directory = site.path().to_str().unwrap();
     let server = snippet("nginx", &gateway).replace("/etc/nginx", directory);
     assert_contains(&server, "listen 443");
     let server = server.replace("listen 443", &format!("listen {address}"));

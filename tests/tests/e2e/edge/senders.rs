@@ -63,7 +63,8 @@ async fn the_allowlist_is_checked_before_the_body_is_read() {
         let head = format!(
             "POST /in/acme/events HTTP/1.1\r\nHost: a\r\n{expect}Content-Length: 50000\r\n\r\n"
         );
-        let (mut stream, mut line) = (connect(2, gateway.ingress).await, [0; 12]);
+        let mut stream = connect(2, gateway.ingress).await;
+        let mut line = [0; 12];
         stream.write_all(head.as_bytes()).await.unwrap();
         timeout(DEADLINE, stream.read_exact(&mut line))
             .await

@@ -135,7 +135,8 @@ async fn one_trace_reaches_the_application_and_is_flushed_at_shutdown() {
 
 #[tokio::test]
 async fn two_backends_have_a_span_for_each_step() {
-    let (aws, redis) = (Aws::start().unwrap(), Redis::start(&[]).unwrap());
+    let aws = Aws::start().unwrap();
+    let redis = Redis::start(&[]).unwrap();
     let (sqs, _) = in_sqs(&aws, "traces").await;
     let store = format!(
         "store = {{ kind = 'redis', redis.nodes = ['{}'] }}",
@@ -264,10 +265,8 @@ async fn a_silent_collector_is_reported_and_does_not_prevent_shutdown() {
 
 #[tokio::test]
 async fn the_separate_worker_program_continues_the_trace() {
-    let (site, collector) = (
-        AppSite::new(&[LISTEN]).await,
-        MockServer::with_status(200).await.unwrap(),
-    );
+    let site = AppSite::new(&[LISTEN]).await;
+    let collector = MockServer::with_status(200).await.unwrap();
     let gateway = serve(&site, collector.address, "").await;
     let config = format!(
         "queue = {{ url = 'http://{}/000000000000/events.fifo', access_key = 'worker', secret = 'env:ACCESS' }}\n\

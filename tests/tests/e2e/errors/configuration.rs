@@ -151,10 +151,8 @@ async fn a_truncated_list_of_errors_mentions_the_rest() {
 async fn a_sample_that_its_plugin_fails_on_is_warned_of() {
     // Verifying a token alone costs more fuel than this.
     let head = setup::head().replace("[plugins]\n", "[plugins]\nfuel = 20000\n");
-    let (secret, url) = (
-        [("secret", SECRET.as_bytes())],
-        "public_url = \"https://h.test/\"",
-    );
+    let secret = [("secret", SECRET.as_bytes())];
+    let url = "public_url = \"https://h.test/\"";
     let site = Site::new(&head).source("s", "messagebird", &secret, url);
     let (is_good, output) = site.check().await;
     let message = "warning: tenants.acme.sources.s: the plugin's sample would get 500: the plugin used up its fuel";

@@ -75,7 +75,8 @@ impl Account {
                 "application/x-amz-json-1.1".parse().unwrap(),
             );
         }
-        let (to, body) = (self.address.into(), body.to_owned().into());
+        let to = self.address.into();
+        let body = body.to_owned().into();
         let reply = client::deliver(&to, &method, path, &headers, body)
             .await
             .unwrap();
@@ -97,7 +98,8 @@ impl Account {
     }
 
     pub async fn secrets_manager(&self, operation: &str, input: Value) {
-        let (target, body) = (format!("secretsmanager.{operation}"), input.to_string());
+        let target = format!("secretsmanager.{operation}");
+        let body = input.to_string();
         self.request("secretsmanager", Method::POST, "/", Some(&target), &body)
             .await;
     }
@@ -105,7 +107,8 @@ impl Account {
     pub async fn put_parameter(&self, name: &str, value: &str) {
         let input =
             json!({ "Name": name, "Value": value, "Type": "SecureString", "Overwrite": true });
-        let (target, body) = (Some("AmazonSSM.PutParameter"), input.to_string());
+        let target = Some("AmazonSSM.PutParameter");
+        let body = input.to_string();
         self.request("ssm", Method::POST, "/", target, &body).await;
     }
 

@@ -29,10 +29,8 @@ async fn until_sends(gateway: &Gateway, tenant: usize, server: &MockServer, valu
 
 #[tokio::test]
 async fn a_rotated_secret_reaches_its_destination_even_if_another_is_unusable() {
-    let (aws, server) = (
-        Account::new().await,
-        MockServer::with_status(200).await.unwrap(),
-    );
+    let aws = Account::new().await;
+    let server = MockServer::with_status(200).await.unwrap();
     let sources = config(&["env:SECRET"; 2]);
     let text = sources.clone()
         + &destination(&server, "tenants.t0.", "/a")
@@ -66,17 +64,16 @@ async fn a_rotated_secret_reaches_its_destination_even_if_another_is_unusable() 
 
 #[tokio::test]
 async fn hookgate_worker_applies_a_rotated_secret_while_its_file_has_an_error() {
-    let (aws, server) = (
-        Account::new().await,
-        MockServer::with_status(200).await.unwrap(),
-    );
+    let aws = Account::new().await;
+    let server = MockServer::with_status(200).await.unwrap();
     aws.upload(
         &(config(&["env:SECRET"])
             + "[queue.listen]\naddress = '127.0.0.1:0'\naccess_keys.worker = 'env:SECRET'\n"),
     )
     .await;
     aws.put_parameter("/a", "hush-a1").await;
-    let (gateway, directory) = (aws.serve().await, aws.directory.path());
+    let gateway = aws.serve().await;
+    let directory = aws.directory.path();
     let text = format!(
         "[queue]\nurl = 'http://{}/000000000000/events.fifo'\naccess_key = 'worker'\nsecret = 'env:SECRET'\n\
          [admin]\nlisten = '127.0.0.1:0'\n[aws]\nsecret_refresh = '100ms'\n{}",

@@ -13,11 +13,9 @@ async fn a_source_accepts_a_variable_with_and_without_its_trailing_newline() {
     let aws = Account::new().await;
     aws.upload(&config(&["env:LF", "env:CRLF", "env:SHORT", "env:SECRET"]))
         .await;
-    let (lf, crlf, short) = (
-        format!("{OLD}\n"),
-        format!("{OLD}\r\n"),
-        "fifteen-bytes-x\n",
-    );
+    let lf = format!("{OLD}\n");
+    let crlf = format!("{OLD}\r\n");
+    let short = "fifteen-bytes-x\n";
     let mut command = aws.command("serve");
     command
         .env("LF", &lf)

@@ -30,9 +30,10 @@ pub fn in_s3(endpoint: &str, prefix: &str) -> String {
 pub async fn failing_s3() -> (MockServer, String) {
     const EMPTY: &str = "<ListBucketResult><IsTruncated>false</IsTruncated></ListBucketResult>";
     let server = MockServer::start(|request| {
-        Some(match request.line().contains("list-type") {
-            true => (200, EMPTY.to_owned()),
-            false => (500, "<Error><Code>InternalError</Code></Error>".to_owned()),
+        Some(if request.line().contains("list-type") {
+            (200, EMPTY.to_owned())
+        } else {
+            (500, "<Error><Code>InternalError</Code></Error>".to_owned())
         })
     });
     let server = server.await.unwrap();

@@ -8,7 +8,8 @@ use super::*;
 #[tokio::test]
 async fn the_history_exports_and_replays_a_body_whose_object_has_expired() {
     let site = AppSite::new(&[DIRECTORY, SMALL_QUEUE, DELIVER, "history = {}"]).await;
-    let (gateway, request) = (site.serve().await, event("a1", &vec![0xff; 50_000]));
+    let gateway = site.serve().await;
+    let request = event("a1", &vec![0xff; 50_000]);
     accept(&gateway, &request).await;
     site.receives(&request, 1).await;
     site.prints("history search --state delivered --json", "\"a1\"")

@@ -85,7 +85,8 @@ async fn the_example_consumer_in_typescript_leaves_a_large_event_in_the_queue() 
     let site = AppSite::new(&[DIRECTORY, SMALL_QUEUE, LISTEN]).await;
     let gateway = site.serve().await;
     accept(&gateway, &large_event("a1")).await;
-    let ((packages, consumer), output) = (typescript("large.mts"), site.path().join("output"));
+    let (packages, consumer) = typescript("large.mts");
+    let output = site.path().join("output");
     let _consumer = tokio::process::Command::new("node")
         .arg("--import")
         .arg(packages.join("tsx/dist/loader.mjs"))

@@ -49,7 +49,8 @@ async fn a_full_directory_gives_503_until_it_has_space() {
     let Some(disk) = Tmpfs::mount(site.path().join("payloads"), 32).await else {
         return eprintln!("a full disk is not tested, since mounting is not permitted");
     };
-    let (gateway, request) = (site.serve().await, large_event("a1"));
+    let gateway = site.serve().await;
+    let request = large_event("a1");
     assert_eq!(status(&gateway, &request).await, Some(503));
     assert!(site.objects("large").is_empty());
     site.until_objects("tmp", 0).await;

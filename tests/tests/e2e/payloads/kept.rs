@@ -84,7 +84,8 @@ async fn a_worker_without_the_store_does_not_share_a_copy_between_backlogs() {
 
 #[tokio::test]
 async fn the_api_reports_the_size_of_a_parked_large_body() {
-    let ((site, gateway), key) = (with_parked_event().await, "0123456789abcdef".repeat(4));
+    let (site, gateway) = with_parked_event().await;
+    let key = "0123456789abcdef".repeat(4);
     site.write("admin.key", &key);
     site.write("encryption.key", "fedcba9876543210".repeat(4));
     let api = "api = { listen = '127.0.0.1:0', admin_token = 'file:admin.key', encryption_keys = ['file:encryption.key'] }";

@@ -22,7 +22,8 @@ sys.stdout.buffer.write(message["Body"].encode())
 #[tokio::test]
 async fn a_25_mb_delivery_arrives_unchanged_on_the_embedded_backends() {
     let site = AppSite::new(&[DIRECTORY, DELIVER]).await;
-    let (gateway, request) = (site.serve().await, github("a1", GITHUB_MAXIMUM));
+    let gateway = site.serve().await;
+    let request = github("a1", GITHUB_MAXIMUM);
     let _retained = site.retain_large_objects();
     accept(&gateway, &request).await;
     site.receives(&request, 1).await;
@@ -44,7 +45,8 @@ async fn deliver_through_sqs_and_s3(name: &str, length: usize) {
     let (sqs, queue) = in_sqs(emulator(), name).await;
     let s3 = in_s3(&shared_s3(), name);
     let site = AppSite::new(&[&sqs, &s3]).await;
-    let (gateway, request) = (site.serve().await, github("a1", length));
+    let gateway = site.serve().await;
+    let request = github("a1", length);
     accept(&gateway, &request).await;
 
     let mut client = python(&queue);

@@ -23,7 +23,8 @@ struct OutageFixture {
 
 impl OutageFixture {
     async fn start() -> Self {
-        let (aws, redis) = (Aws::start().unwrap(), Redis::start(&[]).unwrap());
+        let aws = Aws::start().unwrap();
+        let redis = Redis::start(&[]).unwrap();
         let (sqs, queue) = in_sqs(&aws, "events").await;
         let site = AppSite::new(&[]).await;
         let settings = format!(
@@ -62,7 +63,8 @@ impl OutageFixture {
 
 /// Sends up to five events of one key per second for `duration`, and at least five in all. Returns their ids.
 async fn send_for(gateway: &Gateway, key: char, duration: Duration) -> Vec<String> {
-    let (began, mut ids) = (Instant::now(), Vec::new());
+    let began = Instant::now();
+    let mut ids = Vec::new();
     let mut pace = tokio::time::interval(Duration::from_millis(200));
     while ids.len() < 5 || began.elapsed() < duration {
         pace.tick().await;
@@ -77,7 +79,8 @@ async fn send_for(gateway: &Gateway, key: char, duration: Duration) -> Vec<Strin
 async fn every_event_of_an_outage_is_accepted_and_two_gateways_drain_it_once() {
     let seconds = std::env::var("OUTAGE_SECONDS").map_or(4, |seconds| seconds.parse().unwrap());
     let deployment = OutageFixture::start().await;
-    let (first, second) = (deployment.serve("").await, deployment.serve("").await);
+    let first = deployment.serve("").await;
+    let second = deployment.serve("").await;
     deployment.signal(Signal::STOP);
     let senders = [(&first, 'a'), (&first, 'b'), (&second, 'c'), (&second, 'd')];
     let load = senders.map(|(gateway, key)| send_for(gateway, key, Duration::from_secs(seconds)));

@@ -150,7 +150,8 @@ async fn events_of_hubspot_with_one_event_id_are_both_in_the_queue() {
 #[tokio::test]
 async fn an_id_of_the_test_mode_does_not_swallow_the_live_event() {
     const URL: &str = "https://hooks.example.test/in/acme/square";
-    let (test, live) = ("whsec_test_0123456789abcdef", "whsec_live_0123456789abcdef");
+    let test = "whsec_test_0123456789abcdef";
+    let live = "whsec_live_0123456789abcdef";
     let secrets = [("secret", live.as_bytes()), ("secret", test.as_bytes())];
     let lines = format!("public_url = \"{URL}\"");
     let site = site().source("square", "square", &secrets, &lines);

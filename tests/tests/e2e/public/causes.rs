@@ -85,10 +85,8 @@ async fn a_public_url_is_used_exactly_as_configured() {
         for (number, (reported, called, result)) in ends.iter().enumerate() {
             let name = format!("{plugin}-{number}");
             let url = format!("https://hooks.example.test/in/acme/{name}");
-            let (secret, line) = (
-                [("secret", KEY.as_bytes())],
-                format!("public_url = \"{url}{reported}\""),
-            );
+            let secret = [("secret", KEY.as_bytes())];
+            let line = format!("public_url = \"{url}{reported}\"");
             site = site.source(&name, plugin, &secret, &line);
             deliveries.push(signing(plugin, &(url + called), &(name + result)));
         }
@@ -171,18 +169,18 @@ async fn a_url_that_was_signed_otherwise_is_named_with_the_one_that_matches() {
             "https://…@h.test/?…",
         ),
     ];
-    let (mut site, mut cases) = (site(), Vec::new());
+    let mut site = site();
+    let mut cases = Vec::new();
     for plugin in ["square", "twilio"] {
         for (number, row) in rows.iter().enumerate() {
-            let (name, line) = (
-                format!("{plugin}-{number}"),
-                format!("public_url = \"{}\"", row.0),
-            );
+            let name = format!("{plugin}-{number}");
+            let line = format!("public_url = \"{}\"", row.0);
             site = site.source(&name, plugin, &[("secret", KEY.as_bytes())], &line);
             cases.push((name, plugin, row));
         }
     }
-    let (gateway, mut rejections) = (site.serve().await, RejectionLog::of(&site));
+    let gateway = site.serve().await;
+    let mut rejections = RejectionLog::of(&site);
     for (name, plugin, (_, rest, signed, tried, is_expected)) in cases {
         let delivery = signing(plugin, signed, &format!("{name}{rest}"));
         assert_eq!(gateway.status_of(&delivery).await, 401, "{name}");
@@ -199,7 +197,8 @@ async fn a_url_that_was_signed_otherwise_is_named_with_the_one_that_matches() {
 #[tokio::test]
 async fn a_path_that_a_proxy_changed_is_logged_with_the_route_that_it_names() {
     let site = sources(&[("s", "github", "")]);
-    let (gateway, mut rejections) = (site.serve().await, RejectionLog::of(&site));
+    let gateway = site.serve().await;
+    let mut rejections = RejectionLog::of(&site);
     let near = " near=\"/in/acme/s\"";
     for (path, near) in [
         ("/prod/in/acme/s", near),
@@ -230,7 +229,8 @@ async fn clock_skew_is_logged_with_its_size_and_direction() {
         ("brief", "hmac", &brief),
         ("jwt", "jwt", jwt),
     ]);
-    let (gateway, mut rejections) = (site.serve().await, RejectionLog::of(&site));
+    let gateway = site.serve().await;
+    let mut rejections = RejectionLog::of(&site);
     let now = SystemClock.wall_ms() / 1000;
     let mac = |at: u64| hmac_sha256_hex(KEY, &[format!("{at}.{BODY}").as_bytes()]);
     let stripe = |at| {
@@ -335,7 +335,8 @@ async fn an_odd_variable_is_named_by_check_the_start_and_the_rejection() {
         let message = format!("env:{name} looks wrong: {odd}");
         let webhook = github(name, KEY, "d", BODY);
         gateway.assert_status(&webhook, 401).await;
-        let (line, log) = (rejections.next().await, site.log());
+        let line = rejections.next().await;
+        let log = site.log();
         let at_start = log
             .lines()
             .filter(|line| line.contains("hookgate::cli::serve"));
@@ -374,7 +375,8 @@ async fn a_secret_as_supabase_shows_it_verifies_or_is_named() {
         site = site.source(name, "supabase", &[("secret", value.as_bytes())], line);
     }
     let (_, output) = site.check().await;
-    let (gateway, mut rejections) = (site.serve().await, RejectionLog::of(&site));
+    let gateway = site.serve().await;
+    let mut rejections = RejectionLog::of(&site);
     let at = sign::timestamp();
     let signature = hmac_sha256_base64(KEY.as_bytes(), &[format!("m1.{at}.{BODY}").as_bytes()]);
     let signature = format!("v1,{signature}");
@@ -425,7 +427,8 @@ async fn an_algorithm_that_there_is_not_is_named_before_the_first_delivery() {
         !is_good && output.contains("s.options.algorithm: "),
         "{output}"
     );
-    let (gateway, mut rejections) = (site.serve().await, RejectionLog::of(&site));
+    let gateway = site.serve().await;
+    let mut rejections = RejectionLog::of(&site);
     let pledge = post("s", &[("X-Patreon-Signature", &"0".repeat(32))], BODY);
     gateway.assert_status(&pledge, 503).await;
     let line = rejections.next().await;
@@ -441,7 +444,8 @@ async fn put_and_patch_are_accepted_like_post() {
         "hmac",
         "options.header = \"X-Sig\"\noptions.id = \"json:/id\"",
     )]);
-    let (gateway, mut rejections) = (site.serve().await, RejectionLog::of(&site));
+    let gateway = site.serve().await;
+    let mut rejections = RejectionLog::of(&site);
     for (method, status) in [
         ("POST", 202),
         ("PUT", 202),
@@ -484,7 +488,8 @@ async fn a_missing_header_is_named_beside_those_that_arrived() {
         webhooks,
         ("prefixed", "hmac", prefixed),
     ]);
-    let (gateway, mut rejections) = (site.serve().await, RejectionLog::of(&site));
+    let gateway = site.serve().await;
+    let mut rejections = RejectionLog::of(&site);
     for (source, header, reason, has) in [
         (
             "github",
@@ -526,7 +531,8 @@ async fn a_missing_header_is_named_beside_those_that_arrived() {
 async fn a_nearly_matching_signature_is_logged_with_the_likely_cause() {
     let hex = |of: &str| hmac_sha256_hex(KEY, &[of.as_bytes()]);
     let base64 = hmac_sha256_base64(KEY.as_bytes(), &[BODY.as_bytes()]);
-    let (plain, coded) = (r#"{"a":"é/b"}"#, BASE64.encode(BODY.as_bytes()));
+    let plain = r#"{"a":"é/b"}"#;
+    let coded = BASE64.encode(BODY.as_bytes());
     // Each row has the signature, the body as received, its content encoding, and the expected log text.
     let rows = [
         (
@@ -582,7 +588,8 @@ async fn a_nearly_matching_signature_is_logged_with_the_likely_cause() {
         .map(|name| (&**name, "hmac", "options.header = \"X-Sig\""))
         .collect();
     let site = sources(&all);
-    let (gateway, mut rejections) = (site.serve().await, RejectionLog::of(&site));
+    let gateway = site.serve().await;
+    let mut rejections = RejectionLog::of(&site);
     for (name, (signature, body, coding, message)) in names.iter().zip(&rows) {
         let delivery = post(
             name,

@@ -111,10 +111,8 @@ async fn intercom_tries_by_head_and_then_pings_without_an_id() {
 async fn the_ssl_check_of_slack_is_handled_and_lets_no_command_through() {
     let site = site_of(&[("slack", "")]);
     let gateway = site.serve().await;
-    let (at, command) = (
-        sign::timestamp(),
-        "ssl_check=1&command=%2Fpay&channel_id=C1",
-    );
+    let at = sign::timestamp();
+    let command = "ssl_check=1&command=%2Fpay&channel_id=C1";
     let mac = hmac_sha256_hex(KEY, &[format!("v0:{at}:{command}").as_bytes()]);
     let signed = [
         FORM,
@@ -187,7 +185,8 @@ async fn an_event_of_standard_webhooks_has_its_own_response() {
         &[("secret", secret.as_bytes())],
         "options.accepted_status = 204",
     );
-    let (gateway, at) = (site.serve().await, sign::timestamp());
+    let gateway = site.serve().await;
+    let at = sign::timestamp();
     let mac = hmac_sha256(KEY.as_bytes(), &[format!("m1.{at}.{{}}").as_bytes()]);
     let signature = format!("v1,{}", BASE64.encode(&mac));
     let headers = [
@@ -251,7 +250,8 @@ async fn the_manuals_examples_work_as_documented_and_lose_no_event() {
     assert!(is_good && !output.contains(".options."), "{output}");
     let gateway = site.serve().await;
     for (number, [description, _, request, expected]) in rows.into_iter().enumerate() {
-        let (source, body) = (format!("s-{number}"), r#"{"hook":{"id":5},"event":{}}"#);
+        let source = format!("s-{number}");
+        let body = r#"{"hook":{"id":5},"event":{}}"#;
         assert_eq!(
             gateway.status_of(&post(&source, &[], body)).await,
             401,

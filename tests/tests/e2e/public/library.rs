@@ -26,10 +26,8 @@ fn linear() -> Row {
 }
 
 fn paymongo() -> Row {
-    let (at, body) = (
-        sign::timestamp(),
-        r#"{"data":{"id":"evt_1","attributes":{"type":"payment.paid"}}}"#,
-    );
+    let at = sign::timestamp();
+    let body = r#"{"data":{"id":"evt_1","attributes":{"type":"payment.paid"}}}"#;
     let signature = hmac_sha256_hex(KEY, &[at.as_bytes(), b".", body.as_bytes()]);
     let header = format!("t={at},te={signature},li=");
     let from = "developers.paymongo.com/docs/securing-webhook: test mode signs in te";
@@ -72,10 +70,8 @@ fn twilio() -> Row {
 
 fn paddle() -> Row {
     let off_by = |seconds: i64| {
-        let (at, body) = (
-            sign::timestamp().parse::<i64>().unwrap() + seconds,
-            format!(r#"{{"event_id":"e{seconds}"}}"#),
-        );
+        let at = sign::timestamp().parse::<i64>().unwrap() + seconds;
+        let body = format!(r#"{{"event_id":"e{seconds}"}}"#);
         let signature = hmac_sha256_hex(KEY, &[format!("{at}:{body}").as_bytes()]);
         post(
             "paddle",
@@ -149,7 +145,8 @@ async fn only_a_source_with_basic_credentials_requests_them() {
     let site = site().source("basic", "bandwidth", &secret, "");
     let site = site.source("other", "telegram", &secret, "");
     let gateway = site.serve().await;
-    let (to, none) = (gateway.ingress.into(), http::HeaderMap::new());
+    let to = gateway.ingress.into();
+    let none = http::HeaderMap::new();
     for (path, expected) in [
         ("/in/acme/basic", Some("Basic realm=\"\"")),
         ("/in/acme/other", None),

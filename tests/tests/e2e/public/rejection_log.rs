@@ -18,7 +18,8 @@ impl<'a> RejectionLog<'a> {
 
     /// Waits for the next rejection to be logged and returns its line.
     pub(super) async fn next(&mut self) -> String {
-        let (site, seen) = (self.site, self.seen);
+        let site = self.site;
+        let seen = self.seen;
         let line = || {
             let log = site.log();
             assert!(!log.contains(KEY), "{log}");

@@ -34,7 +34,8 @@ async fn a_secret_file_with_more_than_the_secret_verifies_or_check_names_it() {
     }
     let (_, output) = site.check().await;
     assert!(!output.contains(SECRET), "{output}");
-    let (gateway, mut rejections) = (site.serve().await, RejectionLog::of(&site));
+    let gateway = site.serve().await;
+    let mut rejections = RejectionLog::of(&site);
     for (name, _) in &files {
         let response = gateway
             .send(&github(name, SECRET, "d", r#"{"zen":"x"}"#))
@@ -45,10 +46,8 @@ async fn a_secret_file_with_more_than_the_secret_verifies_or_check_names_it() {
             "{name}: {response:?}\n{output}"
         );
         if response.status != 202 {
-            let (line, message) = (
-                rejections.next().await,
-                format!("{name}.secret.0.key looks wrong: "),
-            );
+            let line = rejections.next().await;
+            let message = format!("{name}.secret.0.key looks wrong: ");
             assert!(line.contains(&message) && !line.contains(SECRET), "{line}");
         }
     }

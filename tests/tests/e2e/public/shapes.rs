@@ -130,8 +130,11 @@ async fn unusual_shapes_of_http_bring_their_bodies_as_they_are() {
         "Upgrade: h2c",
         "HTTP2-Settings: AAMAAABkAAQAAP__",
     ];
-    let (expect, old, target) = (event("expect"), event("http10"), event("absolute"));
-    let (slash, h2c) = (event("slash"), event("h2c"));
+    let expect = event("expect");
+    let old = event("http10");
+    let target = event("absolute");
+    let slash = event("slash");
+    let h2c = event("h2c");
     let expecting = [HOST, "Expect: 100-continue"];
     let slashes = "POST /in/acme/s// HTTP/1.1";
     let rows = [

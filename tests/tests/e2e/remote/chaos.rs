@@ -76,7 +76,8 @@ async fn whatever_breaks_every_acknowledged_event_is_queued_once_and_in_order() 
     let started = Instant::now();
     let mut left = from..from + seeds;
     let mut runs = JoinSet::new();
-    let (mut totals, mut failures) = (Totals::default(), Vec::new());
+    let mut totals = Totals::default();
+    let mut failures = Vec::new();
     loop {
         while runs.len() < CONCURRENCY
             && let Some(seed) = left.next()
@@ -135,7 +136,8 @@ async fn run_seed(seed: u64) -> (Totals, Option<String>) {
 
 async fn run(plan: Plan, totals: &mut Totals) -> Vec<String> {
     let site = Arc::new(RemoteSite::new(plan.kind).await);
-    let (crashes, seed) = (plan.crashes.clone(), plan.seed);
+    let crashes = plan.crashes.clone();
+    let seed = plan.seed;
     let providers = Arc::new(Providers::new(plan, Arc::clone(&site)));
     let (over, is_over) = watch::channel(false);
     let mut lives = JoinSet::new();
@@ -245,7 +247,8 @@ impl Slot {
     ) -> Result<(), String> {
         let mut crashes = crashes.into_iter();
         for life in 0.. {
-            let (crash, seed) = (crashes.next(), self.seed << 8 | life);
+            let crash = crashes.next();
+            let seed = self.seed << 8 | life;
             self.proxies.aws.set(plan::faults_of_aws(seed, false));
             self.proxies.redis.set(plan::faults_of_redis(seed));
             let failpoints = crash.as_ref().map_or(String::new(), Crash::failpoints);
@@ -279,15 +282,17 @@ impl Slot {
     /// Ends a slot's last gateway, gracefully for even seeds and with SIGKILL for odd seeds.
     async fn end(&self, gateway: Gateway) -> Result<(), String> {
         let is_reported = self.seed.is_multiple_of(2);
-        let exit = match is_reported {
-            true => gateway.terminate().await,
-            false => gateway.kill().await,
+        let exit = if is_reported {
+            gateway.terminate().await
+        } else {
+            gateway.kill().await
         };
         let status = exit.map_err(|error| error.to_string())?;
         // The gateway may still be killed by a fail point that it had not reached before.
-        match status.success() || status.signal() == Some(9) {
-            true => Ok(()),
-            false => Err(format!("told to stop, the gateway ended with {status}")),
+        if status.success() || status.signal() == Some(9) {
+            Ok(())
+        } else {
+            Err(format!("told to stop, the gateway ended with {status}"))
         }
     }
 }

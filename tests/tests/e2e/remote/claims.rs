@@ -41,7 +41,8 @@ async fn a_claim_is_found_by_the_delivery_id_of_github_in_every_remote_store() {
 #[tokio::test]
 async fn a_command_scans_at_most_once_and_only_for_keys_that_include_the_content() {
     let site = RemoteSite::new(StoreKind::DynamoDb).await;
-    let (tenant, proxies) = (site.tenant(), site.proxies().await);
+    let tenant = site.tenant();
+    let proxies = site.proxies().await;
     let directory = site.directory(&proxies.endpoints(), &setup::github(&tenant, "SECRET"));
     // Each of the two events takes one lookup. The scan of an empty table takes one more request.
     for (source, requests) in [("orders", 2), ("github", 3)] {

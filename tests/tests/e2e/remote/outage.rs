@@ -111,7 +111,8 @@ async fn queue_is_broken(kind: StoreKind, plan: Plan) -> Option<String> {
 }
 
 async fn queue_is_down(kind: StoreKind) {
-    let (rejection, cut) = (Fault::aws(403, "AccessDenied"), Fault::CutAfter);
+    let rejection = Fault::aws(403, "AccessDenied");
+    let cut = Fault::CutAfter;
     let throttle = Fault::aws(400, "ThrottlingException");
     let nothing_sent = [rejection.clone(), throttle].map(Plan::always);
     let perhaps_sent = [

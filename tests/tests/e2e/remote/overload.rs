@@ -109,7 +109,8 @@ async fn send_burst(
     number: usize,
     run: Arc<Run>,
 ) -> BurstResult {
-    let (mut herd, mut connection) = (BurstResult::default(), Connection::to(gateway));
+    let mut herd = BurstResult::default();
+    let mut connection = Connection::to(gateway);
     let mut rng = Rng::with_seed(number as u64);
     for event in 0.. {
         if !run.should_continue() {
@@ -176,10 +177,12 @@ async fn overload_gets_retry_responses_and_loses_no_acknowledged_event() {
     let consumer = tokio::spawn(consume(Arc::clone(&site), Arc::clone(&run)));
     let mut all = JoinSet::new();
     for number in 0..CONNECTIONS {
-        let (site, run) = (Arc::clone(&site), Arc::clone(&run));
+        let site = Arc::clone(&site);
+        let run = Arc::clone(&run);
         all.spawn(send_burst(site, node.gateway.ingress, number, run));
     }
-    let (mut herd, mut max) = (BurstResult::default(), before);
+    let mut herd = BurstResult::default();
+    let mut max = before;
     while !all.is_empty() {
         if let Ok(Some(one)) = timeout(Duration::from_millis(50), all.join_next()).await {
             herd.add(one.unwrap_or_else(|panic| panic!("{panic}")));
@@ -247,7 +250,8 @@ const COPIES: usize = 3;
 
 async fn until_accepted(site: &RemoteSite, to: SocketAddr, id: &str) -> bool {
     let mut connection = Connection::to(to);
-    let (started, mut pause) = (Instant::now(), Duration::from_millis(100));
+    let started = Instant::now();
+    let mut pause = Duration::from_millis(100);
     loop {
         let response = connection.send(&site.letter(id, id)).await;
         if response.is_success() {
@@ -271,7 +275,8 @@ async fn all_at_once(
 ) -> Vec<(String, bool)> {
     let mut all = JoinSet::new();
     for id in ids {
-        let (site, id) = (Arc::clone(site), id.clone());
+        let site = Arc::clone(site);
+        let id = id.clone();
         all.spawn(async move { (id.clone(), until_accepted(&site, to, &id).await) });
     }
     all.join_all().await
@@ -289,7 +294,8 @@ async fn herd_after_an_outage(kind: StoreKind) {
     let ids = |description: &str| -> Vec<_> {
         (0..EVENTS).map(|n| format!("{description}-{n}")).collect()
     };
-    let (settled, lapsed) = (ids("settled"), ids("lapsed"));
+    let settled = ids("settled");
+    let lapsed = ids("lapsed");
     all_at_once(&site, node.gateway.ingress, &settled).await;
 
     // Half of the sends now reach the queue, and the gateway cannot tell which.
@@ -297,7 +303,9 @@ async fn herd_after_an_outage(kind: StoreKind) {
     proxies.break_queue(Plan::random(7, outage));
     let mut all = JoinSet::new();
     for id in &lapsed {
-        let (site, to, id) = (Arc::clone(&site), node.gateway.ingress, id.clone());
+        let site = Arc::clone(&site);
+        let to = node.gateway.ingress;
+        let id = id.clone();
         all.spawn(async move {
             super::site::deliver(to, &site.letter(&id, &id))
                 .await

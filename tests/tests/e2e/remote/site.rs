@@ -400,7 +400,8 @@ impl Node {
     /// Retries a delivery like a provider until it gets a 2xx. That response may mark a duplicate, because an attempt
     /// that was asked to retry may have completed in the background.
     pub async fn deliver_until_accepted(&self, signed: &Signed) -> Response {
-        let (mut last, started) = (self.deliver(signed).await, tokio::time::Instant::now());
+        let mut last = self.deliver(signed).await;
+        let started = tokio::time::Instant::now();
         while !last.is_success() {
             assert!(last.retry_after.is_some(), "{last:?}");
             assert!(started.elapsed() < DEADLINE, "not accepted, but {last:?}");

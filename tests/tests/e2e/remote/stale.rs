@@ -59,7 +59,8 @@ async fn stopped_past_its_lease(kind: StoreKind, point: FailPoint) {
     let other = site.node(&site.direct(), "").await;
     let signed = site.letter("l-1", "c-1");
     let first = tokio::spawn({
-        let (to, signed) = (stale.gateway.ingress, signed.clone());
+        let to = stale.gateway.ingress;
+        let signed = signed.clone();
         async move { deliver(to, &signed).await }
     });
     stale.gateway.until_suspended().await;
@@ -161,7 +162,8 @@ async fn stopped_for_longer_than_the_window(kind: StoreKind) {
     let site = RemoteSite::new(kind).await;
     let (stale, proxies) = stopping(&site, FailPoint::BeforeSend).await;
     let first = tokio::spawn({
-        let (to, signed) = (stale.gateway.ingress, site.letter("l-1", "c-1"));
+        let to = stale.gateway.ingress;
+        let signed = site.letter("l-1", "c-1");
         async move { Connection::to(to).deliver(&signed).await }
     });
     stale.gateway.until_suspended().await;

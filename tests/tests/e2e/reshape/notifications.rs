@@ -134,7 +134,8 @@ async fn two_workers_notify_once_with_postgres() {
 
 #[tokio::test]
 async fn two_workers_notify_once_with_dynamodb() {
-    let (endpoint, account) = (emulator().endpoint(), Aws::account());
+    let endpoint = emulator().endpoint();
+    let account = Aws::account();
     create_table(&endpoint, &account).await;
     let parking = format!(
         "parking = {{ table = 'parking', region = 'eu-central-1', endpoint = '{endpoint}' }}"

@@ -63,10 +63,8 @@ template.path = '/items/{{ body.path }}?q={{ body.path }}'
 template.headers.x-note = '{{ body.note }}'"#;
     let site = AppSite::new(&[&routed("app", TEMPLATE, "")]).await;
     let gateway = site.serve().await;
-    let (text, path) = (
-        "\", \"admin\": true, \"x\": \"\\\n{{ 7 * 7 }}",
-        "a/b?c=1&admin=1#%2F é",
-    );
+    let text = "\", \"admin\": true, \"x\": \"\\\n{{ 7 * 7 }}";
+    let path = "a/b?c=1&admin=1#%2F é";
     send(
         &gateway,
         "a1",

@@ -125,7 +125,8 @@ async fn status(gateway: &Gateway, source: &str, secret: &str, id: &str) -> u16 
 
 #[tokio::test]
 async fn a_tenant_is_onboarded_changed_and_kept_across_a_crash() {
-    let (first, second) = (Application::start().await, Application::start().await);
+    let first = Application::start().await;
+    let second = Application::start().await;
     let site = site_with("[worker]\nvisibility = '3s'\n");
     let gateway = site.serve().await;
     let client = Client::of(&gateway);

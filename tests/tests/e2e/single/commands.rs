@@ -181,10 +181,8 @@ async fn the_workers_endpoints_need_the_token_and_reject_web_pages() {
             let request = format!(
                 "{target} HTTP/1.1\r\n{headers}hookgate-command: 1\r\nconnection: close\r\n\r\n"
             );
-            let (mut connection, mut response) = (
-                TcpStream::connect(gateway.admin).await.unwrap(),
-                String::new(),
-            );
+            let mut connection = TcpStream::connect(gateway.admin).await.unwrap();
+            let mut response = String::new();
             connection.write_all(request.as_bytes()).await.unwrap();
             connection.read_to_string(&mut response).await.unwrap();
             assert!(

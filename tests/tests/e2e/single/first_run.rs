@@ -11,7 +11,8 @@ use super::*;
 
 #[tokio::test]
 async fn init_names_the_url_and_the_secret_and_its_route_belongs_to_the_tenant() {
-    let (directory, application) = (setup::directory(), Application::start().await);
+    let directory = setup::directory();
+    let application = Application::start().await;
     let at = directory.path();
     let printed = run(
         at,

@@ -266,10 +266,8 @@ async fn rejections_outlast_a_restart_and_a_flood_is_sampled() {
 
 #[tokio::test]
 async fn events_are_delivered_while_the_store_is_unusable_and_the_gap_is_reported() {
-    let (server, application) = (
-        Postgres::start("", &[]).unwrap(),
-        Application::start().await,
-    );
+    let server = Postgres::start("", &[]).unwrap();
+    let application = Application::start().await;
     let spare = Postgres::shared().database().await.unwrap();
     let cases = [
         (
@@ -322,7 +320,8 @@ async fn events_are_delivered_while_the_store_is_unusable_and_the_gap_is_reporte
 
 #[tokio::test]
 async fn a_separate_worker_records_the_events_that_the_gateway_did_not() {
-    let (application, port) = (Application::start().await, setup::port());
+    let application = Application::start().await;
+    let port = setup::port();
     let listener = format!(
         "[queue.listen]\naddress = '127.0.0.1:{port}'\naccess_keys.worker = 'env:SECRET'\n"
     );
@@ -412,7 +411,8 @@ async fn check_names_mistakes_in_the_settings() {
 
 #[tokio::test]
 async fn waiting_events_follow_changes_of_the_routes() {
-    let (old, new) = (Application::start().await, Application::start().await);
+    let old = Application::start().await;
+    let new = Application::start().await;
     // A destination must be named in a route.
     let unused = ["acme", "beta"]
         .map(|tenant| {

@@ -11,7 +11,8 @@ pub(super) async fn send_distinct(
     tenant: &str,
     ids: impl Iterator<Item = String>,
 ) -> Vec<u16> {
-    let (mut connection, mut statuses) = (Connection::to(gateway.ingress), Vec::new());
+    let mut connection = Connection::to(gateway.ingress);
+    let mut statuses = Vec::new();
     for id in ids {
         let order = setup::order(&format!("{tenant}/orders"), SECRET, &id, &id, "");
         statuses.push(connection.send(&order).await.status);
@@ -22,7 +23,8 @@ pub(super) async fn send_distinct(
 #[tokio::test]
 async fn a_destination_that_is_down_gone_or_silent_blocks_no_other_tenant() {
     for status in [Some(503), Some(410), None] {
-        let (failing, healthy) = (Application::start().await, Application::start().await);
+        let failing = Application::start().await;
+        let healthy = Application::start().await;
         let ids = || (0..EVENTS).map(|n| format!("a{n}"));
         match status {
             Some(status) => {
@@ -62,7 +64,8 @@ async fn a_destination_that_is_down_gone_or_silent_blocks_no_other_tenant() {
 
 #[tokio::test]
 async fn a_changed_route_moves_the_backlog_in_order() {
-    let (old, new) = (Application::start().await, Application::start().await);
+    let old = Application::start().await;
+    let new = Application::start().await;
     old.mock.reject("/acme/orders a1", 410);
     let both = format!(
         "{}[tenants.acme.destinations.new]\nurl = '{}'\nallow_private = true\n\

@@ -21,7 +21,8 @@ const FAIL_POINTS: [&str; 10] = [
 ];
 
 async fn crash_repeatedly(seed: u64) {
-    let (mut random, application) = (fastrand::Rng::with_seed(seed), Application::start().await);
+    let mut random = fastrand::Rng::with_seed(seed);
+    let application = Application::start().await;
     let site = SingleSite::new(&format!(
         "[worker]\nvisibility = '3s'\n{}",
         application.tenant("acme", "")
@@ -59,7 +60,8 @@ async fn crash_repeatedly(seed: u64) {
     load.follow(&gateway);
     let sent = load.finish().await;
     until_drained(&gateway).await;
-    let (effects, called) = (application.mock.effects(), application.mock.called());
+    let effects = application.mock.effects();
+    let called = application.mock.called();
     for sent in &sent {
         assert_eq!(&of_key(&effects, sent), sent, "seed {seed}");
         // A repeated request must not follow a later event of its key.

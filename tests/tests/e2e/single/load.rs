@@ -53,7 +53,8 @@ impl Load {
 }
 
 async fn provide(key: usize, target: watch::Receiver<(SocketAddr, bool)>) -> (usize, usize) {
-    let (mut count, mut is_pending) = (0, false);
+    let mut count = 0;
+    let mut is_pending = false;
     loop {
         let (address, sends) = *target.borrow();
         // An event without a response may have been queued, so it is always sent again.

@@ -10,7 +10,8 @@ use super::*;
 
 #[tokio::test]
 async fn two_hundred_reloads_under_load_lose_repeat_and_reorder_nothing() {
-    let (application, other) = (Application::start().await, Application::start().await);
+    let application = Application::start().await;
+    let other = Application::start().await;
     let version = |n: usize| {
         // Two of three reloads replace the destination, and every second one adds or removes another tenant.
         let header = format!("headers.x-version = '{}'", 2 * n / 3);
@@ -153,7 +154,8 @@ async fn an_attempt_in_flight_finishes_although_its_destination_is_removed() {
 
 #[tokio::test]
 async fn a_paused_destination_stays_paused_when_its_settings_change() {
-    let (gone, successor) = (Application::start().await, Application::start().await);
+    let gone = Application::start().await;
+    let successor = Application::start().await;
     gone.mock.reject("/acme/orders a1", 410);
     let site = SingleSite::new(&gone.tenant("acme", ""));
     let gateway = site.serve().await;
@@ -230,7 +232,8 @@ async fn events_wait_for_a_missing_secret_and_each_new_value_of_its_file_is_used
 
 #[tokio::test]
 async fn a_bad_change_is_rejected_entirely_and_the_old_configuration_keeps_running() {
-    let (old, new) = (Application::start().await, Application::start().await);
+    let old = Application::start().await;
+    let new = Application::start().await;
     let mut site = SingleSite::new(&old.tenant("acme", ""));
     let gateway = site.serve().await;
     let good = new.tenant("acme", "") + &new.tenant("beta", "");

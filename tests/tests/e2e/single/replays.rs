@@ -339,7 +339,8 @@ async fn a_database_skips_replayed_events_unless_they_have_new_keys() {
 
 #[tokio::test]
 async fn a_separate_worker_runs_the_jobs_for_its_destinations() {
-    let (application, port) = (Application::start().await, setup::port());
+    let application = Application::start().await;
+    let port = setup::port();
     let listener = format!(
         "[queue.listen]\naddress = '127.0.0.1:{port}'\naccess_keys.worker = 'env:SECRET'\n"
     );

@@ -15,7 +15,8 @@ fn role(directory: &Path, role: &str) -> tokio::process::Command {
 
 #[tokio::test]
 async fn each_role_runs_its_half_without_the_secrets_of_the_other() {
-    let (old, new) = (Application::start().await, Application::start().await);
+    let old = Application::start().await;
+    let new = Application::start().await;
     let listeners = format!(
         "[queue.listen]\naddress = '127.0.0.1:{}'\naccess_keys.worker = 'file:worker.key'\n\
          [worker]\nadmin_listen = '127.0.0.1:{}'\n",
@@ -95,10 +96,8 @@ async fn each_role_runs_its_half_without_the_secrets_of_the_other() {
 #[tokio::test]
 async fn the_worker_reads_sqs_in_the_gateways_process_and_in_its_own() {
     for first_role in ["all", "gateway"] {
-        let (remote, application) = (
-            RemoteSite::new(StoreKind::DynamoDb).await,
-            Application::start().await,
-        );
+        let remote = RemoteSite::new(StoreKind::DynamoDb).await;
+        let application = Application::start().await;
         let sections = format!(
             "[destinations.app]\nurl = '{}'\nallow_private = true\n[[routes]]\nto = ['app']\n",
             application.url
@@ -125,11 +124,10 @@ async fn the_worker_reads_sqs_in_the_gateways_process_and_in_its_own() {
 
 #[tokio::test]
 async fn a_chosen_tenant_has_a_separate_sqs_queue_and_a_gateway_reads_the_backlog_of_its_workers() {
-    let (aws, database) = (
-        Aws::start().unwrap(),
-        Postgres::shared().database().await.unwrap(),
-    );
-    let (at, application) = (aws.endpoint(), Application::start().await);
+    let aws = Aws::start().unwrap();
+    let database = Postgres::shared().database().await.unwrap();
+    let at = aws.endpoint();
+    let application = Application::start().await;
     let site = SingleSite::new(&format!(
         "[aws]\nregion = 'eu-central-1'\nendpoint = '{at}'\n\
          [queue]\nkind = 'sqs'\nsqs.url = '{at}/000000000000/events.fifo'\npressure.poll = '100ms'\n\

@@ -110,7 +110,8 @@ impl FanOut {
 /// Kills a worker at each fail point. With a shared store, a second worker runs beside it until each kill is due.
 async fn kill_everywhere(parking: Parking, seed: u64) {
     let site = WorkerSite::parking(parking, "[queue.embedded]\nmax_receives = 100\n").await;
-    let (mut all, mut random) = (FanOut::new(site).await, fastrand::Rng::with_seed(seed));
+    let mut all = FanOut::new(site).await;
+    let mut random = fastrand::Rng::with_seed(seed);
     for point in at::BACKLOG.iter().copied() {
         let is_draining = [at::AFTER_DRAIN, at::AFTER_REMOVE].contains(&point);
         if point == at::AFTER_REROUTE {
@@ -283,7 +284,8 @@ async fn a_worker_closes_its_circuit_when_another_has_drained_the_backlog() {
 #[tokio::test]
 async fn a_key_is_parked_replayed_and_dropped_for_one_destination_alone() {
     let all = FanOut::new(WorkerSite::new("").await).await;
-    let (site, healthy) = (&all.site, &all.healthy);
+    let site = &all.site;
+    let healthy = &all.healthy;
     site.reject("a0", 422);
     healthy.reject(&format!("{SOURCE}a1"), 422);
     site.consumed.accept(&["a0", "a1", "a2"]).await;

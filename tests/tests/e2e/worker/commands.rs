@@ -83,7 +83,8 @@ async fn check_compares_the_queues_count_of_receives() {
 #[tokio::test]
 async fn a_worker_at_an_empty_queue_is_ready_before_a_long_poll_ends_and_logs_json() {
     let site = WorkerSite::new("").await;
-    let (worker, began) = (site.worker("").await, Instant::now());
+    let worker = site.worker("").await;
+    let began = Instant::now();
     until("it is ready", || async {
         worker.page("/readyz").await == "ready\n"
     })
@@ -118,10 +119,8 @@ async fn with_its_port_written() -> QueueSite {
 async fn a_url_alone_brings_the_events_of_either_queue_and_commands_find_that_worker() {
     for consumed in [with_its_port_written().await, QueueSite::on_sqs("").await] {
         let site = WorkerSite::beside(consumed, Parking::File).await;
-        let (here, url) = (
-            site.consumed.directory.path(),
-            site.url.replace("127.0.0.1", "localhost"),
-        );
+        let here = site.consumed.directory.path();
+        let url = site.url.replace("127.0.0.1", "localhost");
         site.reject("a1", 400);
         site.consumed.accept(&["a0", "a1", "a2"]).await;
         let worker = Worker::start_with(here, &["--to", &url], &ENVIRONMENT)
@@ -147,10 +146,8 @@ async fn a_url_alone_brings_the_events_of_either_queue_and_commands_find_that_wo
 
 #[tokio::test]
 async fn each_secret_of_the_command_line_signs_and_one_typed_there_is_rejected_unquoted() {
-    let (new, old) = (
-        "the-new-secret-of-the-tests",
-        "\u{feff}the-old-secret-of-the-tests",
-    );
+    let new = "the-new-secret-of-the-tests";
+    let old = "\u{feff}the-old-secret-of-the-tests";
     let site = WorkerSite::beside(with_its_port_written().await, Parking::File).await;
     let here = site.consumed.directory.path();
     let reported = run_cli(here, &format!("run --to {} --secret {new}", site.url), 78).await;
@@ -189,7 +186,8 @@ async fn each_secret_of_the_command_line_signs_and_one_typed_there_is_rejected_u
 
 #[tokio::test]
 async fn a_missing_file_or_section_is_named() {
-    let (directory, run) = (setup::directory(), "run --to http://localhost:1/");
+    let directory = setup::directory();
+    let run = "run --to http://localhost:1/";
     let here = directory.path();
     assert_contains(
         &run_cli(here, "run", 78).await,

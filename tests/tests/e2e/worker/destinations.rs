@@ -54,7 +54,8 @@ async fn a_pause_needs_no_running_worker_and_applies_to_all_workers() {
             site.run("destinations pause effects", 0).await,
             "effects  paused\n"
         );
-        let (first, second) = (site.worker("").await, site.second_worker("").await);
+        let first = site.worker("").await;
+        let second = site.second_worker("").await;
         site.consumed.accept(&["a0", "a1", "b0"]).await;
         site.until_dequeued().await;
         for worker in [&first, &second] {

@@ -62,10 +62,8 @@ impl DestinationTest {
 
 #[tokio::test]
 async fn the_test_command_sends_a_signed_sample_and_explains_each_failure() {
-    let (trial, application) = (
-        DestinationTest::new(),
-        MockServer::with_status(204).await.unwrap(),
-    );
+    let trial = DestinationTest::new();
+    let application = MockServer::with_status(204).await.unwrap();
     trial
         .site
         .write("app.key", "whsec_MDEyMzQ1Njc4OWFiY2RlZg==\r\n");
@@ -124,7 +122,8 @@ async fn the_test_command_sends_a_signed_sample_and_explains_each_failure() {
 
 #[tokio::test]
 async fn a_deployment_that_responds_with_404_parks_nothing() {
-    let (site, ids) = (WorkerSite::new("").await, ["a0", "b0", "a1"]);
+    let site = WorkerSite::new("").await;
+    let ids = ["a0", "b0", "a1"];
     site.edit("attempts = 3", "");
     for id in ids {
         site.destination.reject(&format!("{SOURCE}{id}"), 404);

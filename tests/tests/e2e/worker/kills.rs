@@ -25,7 +25,8 @@ const FAIL_POINTS: [(&str, usize); 5] = [
 /// Asserts that all events of a key arrived in order, with at most one of them repeated back to back. Returns the
 /// number of repeats.
 fn repeats(site: &WorkerSite, key: &str, count: usize) -> usize {
-    let (mut called, key) = (site.destination.called(), format!("{SOURCE}{key}"));
+    let mut called = site.destination.called();
+    let key = format!("{SOURCE}{key}");
     called.retain(|event| event.starts_with(&key));
     let calls = called.len();
     called.dedup();

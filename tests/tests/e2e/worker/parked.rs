@@ -187,7 +187,8 @@ async fn a_damaged_page_is_reported_as_an_error() {
     let (site, worker) = three_keys().await;
     worker.terminate().await.unwrap();
     let path = site.path().join("parking/parking.redb");
-    let (whole, mut reported) = (std::fs::read(&path).unwrap(), 0);
+    let whole = std::fs::read(&path).unwrap();
+    let mut reported = 0;
     for start in (4096..whole.len())
         .step_by(4096)
         .filter(|start| whole[*start] != 0)

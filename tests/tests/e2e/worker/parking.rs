@@ -100,7 +100,8 @@ async fn a_full_file_acknowledges_nothing_reports_why_and_continues_once_there_i
 
     // An event that was delivered but cannot be removed from the parking store must not be sent again.
     let failures = || site.log().matches("the parking store failed").count();
-    let (before, current) = (failures(), Some(64 << 10));
+    let before = failures();
+    let current = Some(64 << 10);
     prlimit(worker.pid(), Resource::Fsize, Rlimit { current, ..large }).unwrap();
     until("the retry fails", || async { failures() > before }).await;
     prlimit(worker.pid(), Resource::Fsize, large).unwrap();

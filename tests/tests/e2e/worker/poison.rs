@@ -63,10 +63,8 @@ async fn earlier_destination(site: &WorkerSite) -> Destination {
 async fn story(parking: Parking, seed: u64) {
     let site = WorkerSite::parking(parking, "[queue.embedded]\nmax_receives = 100\n").await;
     site.edit("\"3s\"", "\"6s\"\nmax_in_flight = 20");
-    let (earlier, mut random) = (
-        earlier_destination(&site).await,
-        fastrand::Rng::with_seed(seed),
-    );
+    let earlier = earlier_destination(&site).await;
+    let mut random = fastrand::Rng::with_seed(seed);
     let poisons: Vec<_> = (0..KEYS)
         .step_by(2)
         .map(|n| (key(n), random.usize(..ROUND)))
@@ -158,10 +156,8 @@ fn count_effects(destinations: [&Destination; 2]) {
         };
         let mut repeats = 0;
         for destination in destinations {
-            let (had, calls) = (
-                numbers(destination.effects()),
-                numbers(destination.called()),
-            );
+            let had = numbers(destination.effects());
+            let calls = numbers(destination.called());
             let distinct = (0..PER_KEY).filter(|n| had.contains(n)).count();
             effects += had.len();
             missing += PER_KEY - distinct;

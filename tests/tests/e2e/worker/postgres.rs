@@ -56,10 +56,8 @@ impl Shop {
 
     async fn unmigrated(server: &Postgres, consumed: QueueSite) -> Self {
         let site = WorkerSite::beside(consumed, Parking::File).await;
-        let (sql, file) = (
-            server.database().await.expect("a database"),
-            site.path().join("worker.toml"),
-        );
+        let sql = server.database().await.expect("a database");
+        let file = site.path().join("worker.toml");
         let before = std::fs::read_to_string(&file).expect("a file");
         let (head, _) = before.split_once("[destinations").expect("a destination");
         std::fs::write(&file, head.to_owned() + setup::blocks(PAGE, "toml")[0]).expect("a file");
@@ -115,7 +113,8 @@ async fn pay(consumed: &QueueSite, id: &str, customer: &str, amount: usize) {
 #[tokio::test]
 async fn one_command_delivers_the_gateways_queue_to_an_empty_database() {
     let consumed = QueueSite::start("").await;
-    let (directory, server) = (consumed.directory.path(), Postgres::shared());
+    let directory = consumed.directory.path();
+    let server = Postgres::shared();
     let listens = format!("[queue.listen]\naddress = \"{}\"", consumed.queue());
     files::edit(
         &directory.join("hookgate.toml"),

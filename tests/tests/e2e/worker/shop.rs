@@ -31,10 +31,8 @@ struct Servers {
 impl Servers {
     fn start() -> Self {
         let primary = Postgres::start("recovery_min_apply_delay = 2s", &[]).expect("a primary");
-        let (replica, redis) = (
-            primary.standby().expect("a replica"),
-            Redis::start(&[]).expect("Redis"),
-        );
+        let replica = primary.standby().expect("a replica");
+        let redis = Redis::start(&[]).expect("Redis");
         Self {
             primary,
             replica,
@@ -61,10 +59,8 @@ impl Shop {
             .process_group(0)
             .stdout(Stdio::piped())
             .stderr(Stdio::null());
-        let (mut child, mut line) = (
-            command.spawn().expect("the example is built"),
-            String::new(),
-        );
+        let mut child = command.spawn().expect("the example is built");
+        let mut line = String::new();
         let mut output = BufReader::new(child.stdout.take().expect("a pipe"));
         output.read_line(&mut line).await.expect("a line");
         let address = line
@@ -242,7 +238,8 @@ async fn the_cookie_suffices_a_bad_one_is_ignored_and_an_outage_gives_503() {
 
 #[tokio::test]
 async fn a_payment_by_webhook_shows_as_soon_as_the_worker_is_done() {
-    let (servers, site) = (Servers::start(), WorkerSite::new("").await);
+    let servers = Servers::start();
+    let site = WorkerSite::new("").await;
     let shop = servers.shop().await;
     site.edit(&site.url, &format!("http://{}/hooks", shop.address));
     site.edit("attempts = 3", "attempts = 100");
@@ -284,7 +281,8 @@ async fn a_payment_by_webhook_shows_as_soon_as_the_worker_is_done() {
 
 #[tokio::test]
 async fn a_webhook_that_is_redelivered_after_a_kill_is_committed_anew_and_paid_once() {
-    let (servers, site) = (Servers::start(), WorkerSite::new("").await);
+    let servers = Servers::start();
+    let site = WorkerSite::new("").await;
     let shop = servers.shop().await;
     site.edit(&site.url, &format!("http://{}/hooks", shop.address));
     site.edit("attempts = 3", "attempts = 100");

@@ -97,7 +97,9 @@ fn show(message: &Message) -> String {
 
 #[test]
 fn a_message_is_a_binary_mode_cloud_event_without_credentials() {
-    let (delivery, event, key) = (delivery(b"{\"action\": \"opened\"}"), event(), key(None));
+    let delivery = delivery(b"{\"action\": \"opened\"}");
+    let event = event();
+    let key = key(None);
     let message = envelope(&delivery, &event, &key).message();
     message.check(MAX_MESSAGE).unwrap();
     insta::assert_snapshot!(show(&message));
@@ -105,7 +107,9 @@ fn a_message_is_a_binary_mode_cloud_event_without_credentials() {
 
 #[test]
 fn a_second_generation_says_so_and_keeps_the_event_id() {
-    let (delivery, event, key) = (delivery(b"{}"), event(), key(None));
+    let delivery = delivery(b"{}");
+    let event = event();
+    let key = key(None);
     let message = Envelope {
         generation: 1,
         flags: Flags {
@@ -126,7 +130,8 @@ fn a_second_generation_says_so_and_keeps_the_event_id() {
 
 #[test]
 fn another_content_under_a_known_id_shows_its_digest_in_its_id_and_says_so() {
-    let (delivery, event) = (delivery(b"{}"), event());
+    let delivery = delivery(b"{}");
+    let event = event();
     let key = key(Some([7; 32]));
     let message = Envelope {
         flags: Flags {
@@ -147,7 +152,9 @@ fn another_content_under_a_known_id_shows_its_digest_in_its_id_and_says_so() {
 
 #[test]
 fn a_message_says_what_of_it_is_not_signed_and_what_is_not_plain_about_its_request() {
-    let (mut delivery, event, key) = (delivery(b""), event(), key(None));
+    let mut delivery = delivery(b"");
+    let event = event();
+    let key = key(None);
     delivery.method = Method::GET;
     delivery.rest = "/customer-7".into();
     delivery.target = "/in/acme/gh/customer-7?team=3&secret=s3cr%65t-token".into();
@@ -199,7 +206,9 @@ fn a_message_says_what_of_it_is_not_signed_and_what_is_not_plain_about_its_reque
 
 #[test]
 fn a_long_query_is_content_and_travels_whole() {
-    let (mut delivery, event, key) = (delivery(b""), event(), key(None));
+    let mut delivery = delivery(b"");
+    let event = event();
+    let key = key(None);
     delivery.method = Method::GET;
     delivery.target = format!("/in/acme/gh?text={}", "x".repeat(20_000));
     let message = envelope(&delivery, &event, &key).message();
@@ -226,7 +235,9 @@ fn bytes_that_are_no_queue_text_travel_as_base64_and_nothing_as_a_hyphen() {
         (b"", "empty", b"-"),
         (b"-", "identity", b"-"),
     ] {
-        let (delivery, event, key) = (delivery(body), event(), key(None));
+        let delivery = delivery(body);
+        let event = event();
+        let key = key(None);
         let message = envelope(&delivery, &event, &key).message();
         message.check(MAX_MESSAGE).unwrap();
         assert_eq!(&message.body[..], carried);
@@ -240,7 +251,9 @@ fn bytes_that_are_no_queue_text_travel_as_base64_and_nothing_as_a_hyphen() {
 
 #[test]
 fn headers_beyond_the_limit_are_left_out_with_a_flag() {
-    let (mut delivery, event, key) = (delivery(b"{}"), event(), key(None));
+    let mut delivery = delivery(b"{}");
+    let event = event();
+    let key = key(None);
     for n in 0..100 {
         let name: HeaderName = format!("x-filler-{n}").parse().unwrap();
         delivery
@@ -274,7 +287,8 @@ fn what_a_provider_writes_into_names_cannot_break_a_message() {
         occurred_at: Some(u64::MAX),
         ..event()
     };
-    let (mut delivery, key) = (delivery(b"{}"), key(None));
+    let mut delivery = delivery(b"{}");
+    let key = key(None);
     let odd = HeaderValue::from_bytes("\u{ffff}".as_bytes()).unwrap();
     delivery.headers.append("x-odd", odd);
     let group = key.group_id(Ordering::Key, event.ordering_key.as_deref());
@@ -298,7 +312,9 @@ fn what_a_provider_writes_into_names_cannot_break_a_message() {
 
 #[test]
 fn an_event_without_a_type_a_key_or_a_time_still_is_a_cloud_event() {
-    let (delivery, event, key) = (delivery(b"{}"), Event::default(), key(None));
+    let delivery = delivery(b"{}");
+    let event = Event::default();
+    let key = key(None);
     let message = envelope(&delivery, &event, &key).message();
     assert_eq!(message.attribute("ce-type"), Some("github.event"));
     assert_eq!(
@@ -310,7 +326,9 @@ fn an_event_without_a_type_a_key_or_a_time_still_is_a_cloud_event() {
 
 #[test]
 fn a_message_is_measured_with_its_attributes_against_the_queues_limit() {
-    let (delivery, event, key) = (delivery(b"{}"), event(), key(None));
+    let delivery = delivery(b"{}");
+    let event = event();
+    let key = key(None);
     let message = envelope(&delivery, &event, &key).message();
     let size = message.size();
     assert!(size > 700, "{size}");
@@ -329,7 +347,9 @@ type Spoil = fn(&mut Message);
 
 #[test]
 fn ids_bodies_and_attributes_that_a_queue_refuses_are_refused_first() {
-    let (delivery, event, key) = (delivery(b"{}"), event(), key(None));
+    let delivery = delivery(b"{}");
+    let event = event();
+    let key = key(None);
     let good = envelope(&delivery, &event, &key).message();
     let bad: [(&str, Spoil); 6] = [
         ("deduplication id", |m| m.deduplication_id = "x".repeat(129)),
@@ -367,7 +387,9 @@ fn only_w3c_trace_parents_travel() {
 
 #[test]
 fn a_source_keeps_its_signatures_but_no_token() {
-    let (mut delivery, event, key) = (delivery(b"{}"), event(), key(None));
+    let mut delivery = delivery(b"{}");
+    let event = event();
+    let key = key(None);
     delivery.target = "/in/acme/gh?sig=1&code=2".into();
     delivery
         .headers

@@ -31,11 +31,12 @@ pub(super) fn refetch(settings: &Value) -> Section {
 }
 
 pub(super) fn transform(visit: &Visit) -> Section {
-    let name = match visit.is_admin() {
-        true => input("transform", "Transform to run")
-            .help("Enter redact, split, or the path of a WebAssembly file."),
-        false => select("transform", "Transform to run", &["redact", "split"])
-            .help("By default, there is none."),
+    let name = if visit.is_admin() {
+        input("transform", "Transform to run")
+            .help("Enter redact, split, or the path of a WebAssembly file.")
+    } else {
+        select("transform", "Transform to run", &["redact", "split"])
+            .help("By default, there is none.")
     };
     let options = input("transform_options", "Transform options")
         .example(r#"{"fields": ["email"]}"#)

@@ -199,7 +199,8 @@ impl KeyBacklog {
     /// Returns the first entry, or `None` if there is no record.
     pub async fn first(&mut self) -> Result<Option<PlacedEntry>, ParkingError> {
         while let Some(record) = &self.record {
-            let (found, version) = (self.entry_from(&record.first).await?, record.version);
+            let found = self.entry_from(&record.first).await?;
+            let version = record.version;
             if found
                 .as_ref()
                 .is_some_and(|found| found.position == record.first)
@@ -245,11 +246,13 @@ impl KeyBacklog {
         change: KeyChange,
         progress: Option<(String, Vec<String>)>,
     ) -> Result<bool, ParkingError> {
-        let (after, change) = (change.after.clone(), Some(change));
+        let after = change.after.clone();
+        let change = Some(change);
         let is_applied = self.writer.write(BacklogWrite { change, progress }).await?;
-        match is_applied {
-            true => self.record = after,
-            false => self.refresh().await?,
+        if is_applied {
+            self.record = after;
+        } else {
+            self.refresh().await?
         }
         Ok(is_applied)
     }
@@ -374,7 +377,8 @@ impl KeyBacklog {
     }
 
     fn with_entry(&self, new: &NewEntry, position: &str, size: usize) -> KeyRecord {
-        let (now, is_new) = (wall_ms(), self.record.is_none());
+        let now = wall_ms();
+        let is_new = self.record.is_none();
         let mut record = self.corrected().unwrap_or_else(|| KeyRecord {
             id: self.id.clone(),
             due: now,
@@ -435,7 +439,8 @@ impl KeyBacklog {
         state: BacklogState,
     ) -> Result<LeaseResult, ParkingError> {
         while let Some(mut record) = self.corrected() {
-            let (now, is_renewal) = (wall_ms(), self.is_leased());
+            let now = wall_ms();
+            let is_renewal = self.is_leased();
             let is_next = record.first == position && record.state == state;
             let is_due = !record.is_waiting() || record.due <= now;
             if !is_renewal && (!is_next || !is_due || self.is_leased_elsewhere(now)) {
@@ -470,7 +475,8 @@ impl KeyBacklog {
     /// Records the result for the entry at `position`, and releases the lease. Does nothing without the lease.
     pub async fn release(&mut self, position: &str, result: &Release) -> Result<(), ParkingError> {
         while let Some(mut record) = self.corrected().filter(|_| self.is_leased()) {
-            let (now, is_first) = (wall_ms(), record.first == position);
+            let now = wall_ms();
+            let is_first = record.first == position;
             (record.lease, record.due) = (None, now);
             match result {
                 Release::Later(delay, history) if is_first => {

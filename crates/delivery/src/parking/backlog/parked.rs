@@ -145,9 +145,10 @@ impl<'a> ParkedKeys<'a> {
 
     /// Returns the combined state of a key's parked parts.
     pub async fn key(self, group: &str) -> Result<Option<Key>, ParkingError> {
-        let for_all = match self.includes_for_all(group).await? {
-            true => self.store.key_for_all(group).await?,
-            false => None,
+        let for_all = if self.includes_for_all(group).await? {
+            self.store.key_for_all(group).await?
+        } else {
+            None
         };
         let mut records = self.records(group).await?;
         records.retain(|record| self.scope.includes(record));
@@ -160,9 +161,10 @@ impl<'a> ParkedKeys<'a> {
         after: Option<&str>,
         limit: usize,
     ) -> Result<Vec<(String, ParkedParts)>, ParkingError> {
-        let for_all = match self.scope.may_include_for_all() {
-            true => self.store.keys_for_all(after, limit).await?,
-            false => Vec::new(),
+        let for_all = if self.scope.may_include_for_all() {
+            self.store.keys_for_all(after, limit).await?
+        } else {
+            Vec::new()
         };
         let mut keys = BTreeMap::<String, ParkedParts>::new();
         let mut cursor = BacklogId::new(after.unwrap_or_default(), &char::MAX.to_string());
@@ -227,15 +229,14 @@ impl<'a> ParkedKeys<'a> {
         after: Option<&str>,
         limit: usize,
     ) -> Result<Vec<(Option<String>, ParkedEvent)>, ParkingError> {
-        let for_all = match self.includes_for_all(group).await? {
-            true => self.store.events_for_all(group, after, limit).await?,
-            false => Vec::new(),
+        let for_all = if self.includes_for_all(group).await? {
+            self.store.events_for_all(group, after, limit).await?
+        } else {
+            Vec::new()
         };
         let mut events: Vec<_> = for_all.into_iter().map(|parked| (None, parked)).collect();
-        let (records, from) = (
-            self.records(group).await?,
-            after.map(after_position).unwrap_or_default(),
-        );
+        let records = self.records(group).await?;
+        let from = after.map(after_position).unwrap_or_default();
         let selected = records.iter().filter(|record| {
             self.scope.includes(record)
                 || self.scope == ParkedScope::Destination(&record.id.destination)
@@ -326,13 +327,11 @@ pub async fn change(
     }
     // This call also writes the audit record, which must be durable before anything else changes.
     store.change_for_all(&for_all).await?;
-    let (backlog, rate) = (
-        Backlog::new(store),
-        RetryRate {
-            per_second: change.audit.rate,
-            is_shared: change.shares_rate(),
-        },
-    );
+    let backlog = Backlog::new(store);
+    let rate = RetryRate {
+        per_second: change.audit.rate,
+        is_shared: change.shares_rate(),
+    };
     let mut steps_by_key = BTreeMap::<&str, Vec<_>>::new();
     for step in change.steps.iter().filter(|_| scope != ParkedScope::ForAll) {
         steps_by_key.entry(&step.group).or_default().push(step);

@@ -71,13 +71,16 @@ impl BatchWriter {
     /// one.
     fn next_batch(&self) -> Option<(Vec<BacklogWrite>, Vec<WriteReply>)> {
         let mut queue = self.queue();
-        let (mut ids, mut effects, mut bytes) = (HashSet::new(), HashSet::new(), 0);
+        let mut ids = HashSet::new();
+        let mut effects = HashSet::new();
+        let mut bytes = 0;
         let batch = queue
             .pending
             .iter()
             .take(MAX_WRITES)
             .take_while(|(write, _)| {
-                let (change, has_room) = (write.change.as_ref(), bytes < MAX_BYTES);
+                let change = write.change.as_ref();
+                let has_room = bytes < MAX_BYTES;
                 let added = change.and_then(|change| change.add.as_ref());
                 bytes += added.map_or(0, |(_, entry)| entry.len());
                 has_room

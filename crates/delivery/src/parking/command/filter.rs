@@ -34,10 +34,8 @@ pub fn parse_time(text: &str) -> Result<u64, &'static str> {
 
 impl KeyFilter {
     pub(super) fn has_source(&self, event: &Event) -> bool {
-        let (wanted, source) = (
-            self.source.as_deref(),
-            event.source().trim_start_matches('/'),
-        );
+        let wanted = self.source.as_deref();
+        let source = event.source().trim_start_matches('/');
         wanted.is_none_or(|wanted| fits(wanted.trim_start_matches('/'), source))
     }
 

@@ -100,7 +100,8 @@ pub struct Row {
 
 impl Row {
     pub(super) fn new(key: &Key, first: &ParkedEvent) -> Self {
-        let (event, failed) = (&first.event, first.failed.as_ref());
+        let event = &first.event;
+        let failed = first.failed.as_ref();
         Self {
             key: event.group().to_owned(),
             state: key.state,

@@ -139,7 +139,8 @@ impl RecordFile {
     }
 
     fn visit(&self, block: usize, visit: impl FnMut(EncodedRecord<'_>)) -> Result<(), FileError> {
-        let (start, end) = (self.bounds[block].0, self.bounds[block + 1].0);
+        let start = self.bounds[block].0;
+        let end = self.bounds[block + 1].0;
         let read = || {
             let length = u32::try_from(end - start).map_err(io::Error::other)?;
             let frame = self.seed.read(&self.file, start, length)?;

@@ -24,7 +24,9 @@ pub fn choose(files: &[Arc<RecordFile>], now: u64, room: u64) -> Option<Range<us
     if let Some(at) = files.iter().position(|file| file.expired_at <= now) {
         return Some(single(at));
     }
-    let (mut total, mut largest, mut chosen) = (0, 0, None);
+    let mut total = 0;
+    let mut largest = 0;
+    let mut chosen = None;
     for (at, file) in files.iter().enumerate().rev() {
         total += file.size();
         largest = file.size().max(largest);

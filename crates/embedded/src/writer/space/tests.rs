@@ -66,7 +66,8 @@ fn is_small(directory: &Path) -> bool {
 
 #[tokio::test]
 async fn the_files_shrink_once_most_is_consumed_and_keep_the_rest() {
-    let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
+    let directory = tempfile::tempdir().unwrap();
+    let clock = ManualClock::at(NOON);
     let embedded = open(directory.path(), &clock).unwrap();
     let kept = mostly_consumed(&embedded).await;
     let is_measured = || (1_000_000..3_500_000).contains(&embedded.storage_figures().0);
@@ -91,7 +92,8 @@ async fn the_files_shrink_once_most_is_consumed_and_keep_the_rest() {
 
 #[tokio::test]
 async fn a_failed_checkpoint_is_counted_and_repeated_and_stops_no_request() {
-    let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
+    let directory = tempfile::tempdir().unwrap();
+    let clock = ManualClock::at(NOON);
     let embedded = open(directory.path(), &clock).unwrap();
     let obstacle = directory.path().join("segments/CHECKPOINT.new");
     std::fs::create_dir(&obstacle).unwrap();
@@ -110,7 +112,8 @@ async fn a_failed_checkpoint_is_counted_and_repeated_and_stops_no_request() {
 
 #[tokio::test]
 async fn a_damaged_segment_does_not_keep_the_others_from_being_freed() {
-    let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
+    let directory = tempfile::tempdir().unwrap();
+    let clock = ManualClock::at(NOON);
     let embedded = open(directory.path(), &clock).unwrap();
     let kept = mostly_consumed(&embedded).await;
     let [first, second] = [0, 1].map(|number| {

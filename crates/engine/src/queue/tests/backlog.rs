@@ -156,10 +156,8 @@ async fn a_burst_for_a_silent_destination_makes_room_at_the_first_check_while_an
 #[tokio::test(start_paused = true)]
 async fn many_destinations_that_each_hold_little_make_room_when_the_worker_is_full() {
     for is_down in [false, true] {
-        let (names, latency) = (
-            numbered("a", 100),
-            if is_down { ms(1) } else { seconds(20) },
-        );
+        let names = numbered("a", 100);
+        let latency = if is_down { ms(1) } else { seconds(20) };
         let failing = names.iter().map(|name| (name.as_str(), latency));
         let fleet = Fleet::new(failing.chain([("b", ms(1))]));
         for (round, name) in (0..2).flat_map(|round| names.iter().map(move |name| (round, name))) {

@@ -70,10 +70,8 @@ impl Scenario {
     }
 
     fn with_backlog(script: Script, has_backlog: bool) -> Self {
-        let (directory, closed_port) = (
-            tempfile::tempdir().unwrap(),
-            tokio::net::TcpSocket::new_v4().unwrap(),
-        );
+        let directory = tempfile::tempdir().unwrap();
+        let closed_port = tokio::net::TcpSocket::new_v4().unwrap();
         closed_port.bind(([127, 0, 0, 1], 0).into()).unwrap();
         let address = closed_port.local_addr().unwrap();
         let settings = HttpSettings {

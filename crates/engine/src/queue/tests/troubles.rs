@@ -98,7 +98,8 @@ async fn heartbeats_do_not_wait_for_each_other_at_a_slow_queue() {
 
 #[tokio::test(start_paused = true)]
 async fn a_lease_asks_for_no_time_beyond_12_hours_and_ends_then() {
-    let (queue, began) = (FakeBroker::default(), Instant::now());
+    let queue = FakeBroker::default();
+    let began = Instant::now();
     let visibility = Duration::from_hours(9);
     let lease = Lease::new(
         Arc::new(queue.clone()),

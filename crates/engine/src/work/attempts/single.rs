@@ -61,7 +61,8 @@ impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
         error: &str,
         hold: &impl WorkLease,
     ) -> Result<(Turn<'a>, Option<FetchedMessage<'a>>), SeriesEnd> {
-        let (destination, mut is_store_down) = (self.destination, false);
+        let destination = self.destination;
+        let mut is_store_down = false;
         loop {
             let waiting = Waiting {
                 delay,
@@ -121,7 +122,9 @@ impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
         error: &str,
         hold: &impl WorkLease,
     ) -> Result<TurnResult, SeriesEnd> {
-        let (name, active, breaker) = (self.name, self.active, &self.destination.breaker);
+        let name = self.name;
+        let active = self.active;
+        let breaker = &self.destination.breaker;
         let ((permit, _place), fetched) = self.next_turn(delay, has_failed, error, hold).await?;
         let resolved = fetched.as_ref().map(|fetched| {
             Received::read(&fetched.message).map(|event| Box::new((event, InputCache::default())))
@@ -132,7 +135,8 @@ impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
         let (event, cache) = resolved
             .as_deref()
             .map_or((self.event, self.cache), |(event, cache)| (event, cache));
-        let (is_reshaped, mut items) = (active.declaration.reshaper.is_some(), Ok(Items::Original));
+        let is_reshaped = active.declaration.reshaper.is_some();
+        let mut items = Ok(Items::Original);
         if is_reshaped || !self.filters.is_empty() {
             let waiting = Waiting {
                 delay: Duration::ZERO,
@@ -161,8 +165,10 @@ impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
             return Ok(TurnResult::Interrupted);
         }
         failpoint::here(failpoint::BEFORE_EFFECT);
-        let (mut response, began) = (telemetry.history.capture(self.event), Instant::now());
-        let (outage, span) = (breaker.time_open(), (telemetry.start_span)(event, name));
+        let mut response = telemetry.history.capture(self.event);
+        let began = Instant::now();
+        let outage = breaker.time_open();
+        let span = (telemetry.start_span)(event, name);
         let traced = span.as_ref().map(|span| span.propagate(event));
         let event = traced.as_deref().unwrap_or(event);
         let outcome = match items {
@@ -207,8 +213,9 @@ impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
         latency: Duration,
         outage: Option<Duration>,
     ) -> TurnResult {
-        let (telemetry, active, breaker) =
-            (&self.work.telemetry, self.active, &self.destination.breaker);
+        let telemetry = &self.work.telemetry;
+        let active = self.active;
+        let breaker = &self.destination.breaker;
         telemetry.history.attempted(
             (self.event, self.name),
             &outcome,
@@ -228,10 +235,8 @@ impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
             telemetry.delivered(self.event.context.received_at);
             return TurnResult::Done;
         };
-        let (error, is_gone) = (
-            failed.failure.to_string(),
-            matches!(failed.failure, Failure::Gone(_)),
-        );
+        let error = failed.failure.to_string();
+        let is_gone = matches!(failed.failure, Failure::Gone(_));
         let is_outage = matches!(
             failed.failure,
             Failure::Transient { .. } | Failure::Unavailable { .. }

@@ -149,10 +149,8 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         mode: &DispatchMode,
         hold: &Arc<H>,
     ) -> Result<Result<DispatchProgress, FailureRecord>, WorkError> {
-        let (message, routing) = (
-            Arc::new((event.whole(), InputCache::default())),
-            self.work.routing.load_full(),
-        );
+        let message = Arc::new((event.whole(), InputCache::default()));
+        let routing = self.work.routing.load_full();
         let received = match Received::read_unresolved(&message.0) {
             Ok(received) => received,
             Err(error) => return Ok(Err(unattempted(error.to_string()))),
@@ -315,9 +313,11 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
         origin: Origin,
         lease: Arc<MovableLease<H>>,
     ) -> BoxFuture<'static, AttemptResult> {
-        let (work, message) = (Arc::clone(&self.worker.work), Arc::clone(self.message));
+        let work = Arc::clone(&self.worker.work);
+        let message = Arc::clone(self.message);
         let has_passed = !self.routed.undecided.contains(&name);
-        let (name, version) = (name.to_owned(), self.routing.version);
+        let name = name.to_owned();
+        let version = self.routing.version;
         Box::pin(async move {
             let received = Received::read_unresolved(&message.0);
             let received =
@@ -344,7 +344,8 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
         let added = self.add(target, AddReason::InAttempt).await;
         match added {
             Ok((key, mut new)) if key.is_leased() => {
-                let (size, position) = (new.entry.encode()?.len(), new.position);
+                let size = new.entry.encode()?.len();
+                let position = new.position;
                 self.worker.adopt(
                     key,
                     PlacedEntry {
@@ -376,7 +377,8 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
         progress.remaining -= 1;
         // The last destination needs no progress record, because the message is acknowledged next.
         if progress.remaining > 0 {
-            let (work, backlog) = (&self.worker.work, &self.worker.runtime.backlog);
+            let work = &self.worker.work;
+            let backlog = &self.worker.runtime.backlog;
             let write = || backlog.progress(self.event.known_by(), &progress.done);
             Box::pin(work.store().retry(self.event.group(), &**self.hold, write)).await?;
             progress.is_noted = true;
@@ -464,9 +466,10 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
     /// Fails if the key has no backlog yet, and `migrate --revert` has turned the backlog off since the event's dispatch
     /// began. The event then stays in the queue.
     fn check_enabled(&self, target: &Target<'_>) -> Result<(), WorkError> {
-        match target.must_wait || self.worker.runtime.backlog.is_enabled() {
-            true => Ok(()),
-            false => Err(WorkError::Stopping),
+        if target.must_wait || self.worker.runtime.backlog.is_enabled() {
+            Ok(())
+        } else {
+            Err(WorkError::Stopping)
         }
     }
 
@@ -479,9 +482,10 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
     ) -> Result<(), ParkingError> {
         key.refresh().await?;
         let stored = self.worker.work.parking.done(self.event.known_by()).await?;
-        match done.iter().all(|name| stored.contains(name)) {
-            true => Ok(()),
-            false => key.add(new, Some(done)).await,
+        if done.iter().all(|name| stored.contains(name)) {
+            Ok(())
+        } else {
+            key.add(new, Some(done)).await
         }
     }
 

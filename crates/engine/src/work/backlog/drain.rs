@@ -53,7 +53,8 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         if key.record().is_some_and(KeyRecord::is_suspended) {
             return Box::pin(self.reconsider(key)).await;
         }
-        let (now, state) = (wall_ms(), reason.state());
+        let now = wall_ms();
+        let state = reason.state();
         let record = key
             .record()
             .filter(|record| record.state == state && (!record.is_waiting() || record.due <= now));
@@ -211,7 +212,8 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         entry: PlacedEntry,
         attempt: AbortOnDropHandle<AttemptResult>,
     ) {
-        let (worker, running) = (self.clone(), self.register(key.id()));
+        let worker = self.clone();
+        let running = self.register(key.id());
         self.runtime.detached_bytes.fetch_add(entry.size, Relaxed);
         self.runtime.spawn(async move {
             let BacklogWorker { work, runtime } = &worker;

@@ -85,11 +85,10 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
 
     /// Reads the settings and totals. Reads the ages only of new backlogs, unless `is_full`.
     pub(crate) async fn poll(&self, is_full: bool) -> Result<(), ParkingError> {
-        let (backlog, _refreshing) = (&self.runtime.backlog, self.runtime.refreshing.lock().await);
-        let (overview, before) = (
-            backlog.store.overview().await?,
-            backlog.snapshot.load_full(),
-        );
+        let backlog = &self.runtime.backlog;
+        let _refreshing = self.runtime.refreshing.lock().await;
+        let overview = backlog.store.overview().await?;
+        let before = backlog.snapshot.load_full();
         let mut settings = BacklogSettings::of(&overview)?;
         self.synchronize_pauses(&mut settings).await;
         let mut events = BTreeMap::<String, u64>::new();

@@ -120,18 +120,17 @@ impl<'a, D> Patience<'a, D> {
 
     /// Returns the time until the next call of [`Self::has_ended`].
     pub fn check_interval(&self) -> Duration {
-        match self.started.elapsed() < CHECK_INTERVAL {
-            true => EARLY_CHECK_INTERVAL,
-            false => CHECK_INTERVAL,
+        if self.started.elapsed() < CHECK_INTERVAL {
+            EARLY_CHECK_INTERVAL
+        } else {
+            CHECK_INTERVAL
         }
     }
 
     /// Returns whether the event has waited too long.
     pub fn has_ended(&mut self) -> bool {
-        let (deliveries, waited) = (
-            self.active.destination.breaker.deliveries(),
-            self.started.elapsed(),
-        );
+        let deliveries = self.active.destination.breaker.deliveries();
+        let waited = self.started.elapsed();
         let is_stalled = self.deliveries == deliveries;
         let is_blocking = is_stalled
             && self.active.load.held.load(Relaxed) > (self.worker.capacity / 4).max(BATCH);

@@ -33,7 +33,8 @@ impl BacklogRuntime {
         is_paused: bool,
         (stored, breaker): (&StoredPause, &Breaker),
     ) -> Result<(), ParkingError> {
-        let (store, _refreshing) = (&*self.backlog.store, self.refreshing.lock().await);
+        let store = &*self.backlog.store;
+        let _refreshing = self.refreshing.lock().await;
         let mut settings = BacklogSettings::read(store).await?;
         settings
             .set_paused(store, name, is_paused, wall_ms())
@@ -50,7 +51,8 @@ impl BacklogRuntime {
 impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
     /// Returns the tenant of the management API to which a name in the store belonged, if that name has been deleted.
     fn former_owner<'a>(&self, name: &'a str) -> Option<&'a str> {
-        let (routing, tenant) = (self.work.routing.load(), name.split_once('/')?.0);
+        let routing = self.work.routing.load();
+        let tenant = name.split_once('/')?.0;
         let is_deleted = routing.owner(name)?.mode == TenantMode::Discard
             || (routing.get(name).is_none() && name != held_backlog(tenant));
         is_deleted.then_some(tenant)
@@ -83,7 +85,8 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         if !settings.is_supported {
             return;
         }
-        let (routing, store) = (self.work.routing.load_full(), &*self.runtime.backlog.store);
+        let routing = self.work.routing.load_full();
+        let store = &*self.runtime.backlog.store;
         let holds = std::mem::take(&mut *self.runtime.unsaved_holds());
         for (tenant, is_held) in holds {
             let name = held_backlog(&tenant);
@@ -95,7 +98,8 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             }
         }
         for (name, active) in routing.iter() {
-            let (stored, breaker) = (&active.stored_pause, &active.destination.breaker);
+            let stored = &active.stored_pause;
+            let breaker = &active.destination.breaker;
             if breaker.is_open()
                 && breaker.is_paused()
                 && !stored.is_paused()

@@ -123,15 +123,14 @@ impl DestinationDrain {
         bytes: usize,
         is_suspect: bool,
     ) -> Reservation<'_> {
-        let suspect = match is_suspect {
-            true => Some(self.suspect.lock().await),
-            false => None,
+        let suspect = if is_suspect {
+            Some(self.suspect.lock().await)
+        } else {
+            None
         };
         loop {
-            let (freed, share) = (
-                self.bytes_freed.notified(),
-                runtime.share(runtime.limits.max_bytes),
-            );
+            let freed = self.bytes_freed.notified();
+            let share = runtime.share(runtime.limits.max_bytes);
             let add = |used: usize| (used == 0 || used + bytes <= share).then_some(used + bytes);
             if self.bytes.fetch_update(SeqCst, SeqCst, add).is_ok() {
                 return Reservation {
@@ -179,7 +178,9 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             return use_drain(drain);
         }
         let drain = drains.entry(name.to_owned()).or_default();
-        let (worker, name, started) = (self.clone(), name.to_owned(), Arc::clone(drain));
+        let worker = self.clone();
+        let name = name.to_owned();
+        let started = Arc::clone(drain);
         self.runtime.spawn(async move {
             worker
                 .work
@@ -202,7 +203,8 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
 
     /// Returns the maximum number of keys in progress for a destination.
     fn max_keys(&self, name: &str) -> usize {
-        let (limits, routing) = (&self.runtime.limits, self.work.routing.load());
+        let limits = &self.runtime.limits;
+        let routing = self.work.routing.load();
         let pace = routing
             .get(name)
             .and_then(|active| active.destination.call.pace());
@@ -294,7 +296,8 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
     }
 
     fn spawn_key(&self, id: BacklogId, drain: &Arc<DestinationDrain>) {
-        let (worker, running) = (self.clone(), drain.start(&id.key));
+        let worker = self.clone();
+        let running = drain.start(&id.key);
         self.runtime.spawn(async move {
             Box::pin(worker.drain_key(id, DrainReason::Due(&running.0))).await;
             drop(running);
@@ -328,12 +331,11 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
     }
 
     async fn search(&self, name: &str, drain: &DestinationDrain) -> Result<DueKeys, ParkingError> {
-        let (store, limit) = (
-            &self.runtime.backlog.store,
-            PAGE + lock(&drain.running).len(),
-        );
+        let store = &self.runtime.backlog.store;
+        let limit = PAGE + lock(&drain.running).len();
         let mut found = store.due(name, limit).await?;
-        let (now, is_cut_off) = (wall_ms(), found.len() == limit);
+        let now = wall_ms();
+        let is_cut_off = found.len() == limit;
         let running = lock(&drain.running);
         found.retain(|(_, key)| !running.contains_key(key));
         let later = found.split_off(found.partition_point(|(due, _)| *due <= now));

@@ -87,14 +87,14 @@ async fn send(
     work: &TestProcessor,
     lasts: impl Fn(usize) -> bool + Sync,
 ) -> (Vec<String>, Option<Result<(), FailedAttempt>>) {
-    let (message, current) = (event().whole(), work.routing.load_full());
-    let (received, active) = (
-        Received::read(&message).unwrap(),
-        current.get("app").unwrap(),
-    );
+    let message = event().whole();
+    let current = work.routing.load_full();
+    let received = Received::read(&message).unwrap();
+    let active = current.get("app").unwrap();
     let reshaper = active.declaration.reshaper.as_ref().unwrap();
     let items = reshaper.transformed(&received, None).await.unwrap();
-    let (cache, mut response) = (InputCache::default(), ResponseCapture::default());
+    let cache = InputCache::default();
+    let mut response = ResponseCapture::default();
     let throttle = &active.destination.breaker.throttle;
     let permit = throttle.admit(KeyDigest::new("acme", "a"), false).await;
     let batch = ItemBatch {

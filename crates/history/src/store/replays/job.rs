@@ -213,9 +213,10 @@ impl Replay {
             ReplayState::Cancelled
         } else if self.finished_at.is_some() {
             let ReplayProgress { total, counts, .. } = self.progress;
-            match counts.undelivered() > 0 || (total > 0 && counts.unrouted == total) {
-                true => ReplayState::Failed,
-                false => ReplayState::Completed,
+            if counts.undelivered() > 0 || (total > 0 && counts.unrouted == total) {
+                ReplayState::Failed
+            } else {
+                ReplayState::Completed
             }
         } else if self.renewal.is_none_or(|renewal| renewal.at + STALE < now) {
             ReplayState::Waiting

@@ -71,9 +71,10 @@ fn credential_headers(delivery: &Delivery) -> String {
         .map(HeaderName::as_str)
         .filter(|name| name.len() <= MAX_NAME);
     let names: Vec<_> = names.take(MAX_NAMES).collect();
-    match names.is_empty() {
-        true => "none that looks like a signature header".into(),
-        false => names.join(", "),
+    if names.is_empty() {
+        "none that looks like a signature header".into()
+    } else {
+        names.join(", ")
     }
 }
 
@@ -224,9 +225,10 @@ impl Authenticator {
                 "plugin failed"
             );
         }
-        match fault.is_temporary() {
-            true => record_rejection("plugin-fault", Outcome::PluginSlow),
-            false => record_rejection("plugin-fault", Outcome::PluginFault),
+        if fault.is_temporary() {
+            record_rejection("plugin-fault", Outcome::PluginSlow)
+        } else {
+            record_rejection("plugin-fault", Outcome::PluginFault)
         }
     }
 }

@@ -152,9 +152,10 @@ impl<B: Backend> SpillDrain<B> {
     /// Adds the stored objects to the index. Those of the first listing may be this gateway's own, from before a restart.
     async fn list(&self, is_first: bool) -> bool {
         let gateway = Arc::clone(&self.gateway);
-        let before = match is_first {
-            true => u64::MAX,
-            false => gateway.clock.wall_ms().saturating_sub(LISTING_MARGIN),
+        let before = if is_first {
+            u64::MAX
+        } else {
+            gateway.clock.wall_ms().saturating_sub(LISTING_MARGIN)
         };
         let Ok(objects) = self.store.list(SPILL).await else {
             return false;
@@ -189,8 +190,9 @@ impl<B: Backend> SpillDrain<B> {
     }
 
     async fn drain_source(self: Arc<Self>, names: SourceNames) {
-        let (index, mut failures, mut backoff) =
-            (&self.gateway.spill.index, 1_u32, Backoff::new(FIRST_DELAY));
+        let index = &self.gateway.spill.index;
+        let mut failures = 1_u32;
+        let mut backoff = Backoff::new(FIRST_DELAY);
         let mut stuck = Vec::new();
         loop {
             let is_full = failures.is_multiple_of(FULL_ROUND_EVERY);
@@ -235,7 +237,8 @@ impl<B: Backend> SpillDrain<B> {
 
     /// Returns how many entries are gone. While one is being queued, the next is read and the previous one is deleted.
     async fn drain_group(&self, names: &SourceNames, group: &[SpillEntry]) -> usize {
-        let (mut next, mut queued) = (Some(self.read(names, group[0]).await), None);
+        let mut next = Some(self.read(names, group[0]).await);
+        let mut queued = None;
         let mut drained = 0;
         while let Some(object) = next {
             let entry = group[drained];
@@ -279,7 +282,9 @@ impl<B: Backend> SpillDrain<B> {
         entry: SpillEntry,
         object: SpilledObject<'_>,
     ) -> DrainStep {
-        let (key, gateway, names) = (entry.key(names), Arc::clone(&self.gateway), names.clone());
+        let key = entry.key(names);
+        let gateway = Arc::clone(&self.gateway);
+        let names = names.clone();
         let event = match object.bytes {
             Ok(bytes) => {
                 blocking(bytes.len(), move || {
@@ -314,7 +319,8 @@ impl<B: Backend> SpillDrain<B> {
     /// Retries until it succeeds, because starting again would repeat an event that has no claim.
     async fn delete(&self, names: &SourceNames, queued: Option<SpillEntry>) {
         let Some(entry) = queued else { return };
-        let (key, mut backoff) = (entry.key(names), Backoff::new(FIRST_DELAY));
+        let key = entry.key(names);
+        let mut backoff = Backoff::new(FIRST_DELAY);
         while self.store.delete(&key).await.is_err() {
             backoff.wait().await;
         }

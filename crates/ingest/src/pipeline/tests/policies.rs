@@ -375,7 +375,8 @@ async fn an_event_that_waits_to_be_settled_holds_no_body() {
         headers: HeaderMap::new(),
         body: Bytes::from_static(b"{}"),
     });
-    let (weak, hold) = (Arc::downgrade(&delivery), Arc::clone(&held));
+    let weak = Arc::downgrade(&delivery);
+    let hold = Arc::clone(&held);
     let gateway = &rig.gateway;
     let outcome = gateway
         .deliver(&rig.source(), delivery, Instant::now(), hold)

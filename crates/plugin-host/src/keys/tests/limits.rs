@@ -134,7 +134,8 @@ pub(super) struct Large;
 impl DocumentFetcher for Large {
     fn get<'a>(&'a self, _: &'a str) -> FetchFuture<'a> {
         let text = format!(r#"{{"keys":[],"x":"{}"}}"#, "x".repeat(200 << 10));
-        let (body, max_age) = (Bytes::from(text), None);
+        let body = Bytes::from(text);
+        let max_age = None;
         Box::pin(std::future::ready(Ok(FetchedDocument { body, max_age })))
     }
 }

@@ -49,7 +49,8 @@ impl Memory {
 
     /// Returns the offsets of the items, each of `size` bytes, if the result is a list.
     fn items(&self, size: usize) -> impl Iterator<Item = usize> {
-        let (from, length) = (self.word(0), self.word(4));
+        let from = self.word(0);
+        let length = self.word(4);
         (0..length).map(move |n| from - RESULT + n * size)
     }
 
@@ -104,7 +105,8 @@ impl Probe {
     fn run(self, arguments: &[u8], call: &str) -> (Result<CallResult, PluginFault>, Self) {
         let guest = Guest::new(PROBE).mark("ARGUMENTS", &string(arguments));
         let plugin = load(&sandbox(), guest.mark("CALL", call));
-        let (delivery, setup) = (Arc::new(self.delivery), Arc::new(self.setup));
+        let delivery = Arc::new(self.delivery);
+        let setup = Arc::new(self.setup);
         let handled = plugin.handle(&delivery, &setup);
         let delivery = Arc::into_inner(delivery).unwrap();
         let setup = Arc::into_inner(setup).unwrap();
@@ -279,8 +281,10 @@ fn json_is_looked_up_in_the_body_and_in_other_documents_alike() {
             expected,
             "{pointer}"
         );
-        let (all, document) = (format!("{DOCUMENT}{pointer}"), DOCUMENT.len());
-        let (at, length) = (0x1000 + document, pointer.len());
+        let all = format!("{DOCUMENT}{pointer}");
+        let document = DOCUMENT.len();
+        let at = 0x1000 + document;
+        let length = pointer.len();
         let call = format!(
             "(call $json-in (i32.const 0x1000) (i32.const {document}) (i32.const {at}) (i32.const {length}) (i32.const 0x7c00))"
         );
@@ -303,7 +307,8 @@ fn json_is_looked_up_in_the_body_and_in_other_documents_alike() {
 #[test]
 fn many_pointers_are_looked_up_at_once_in_the_body_and_in_other_documents() {
     // Memory layout: the addresses and lengths of the JSON pointers, then their text, then the document.
-    let (mut list, mut behind) = (Vec::new(), Vec::new());
+    let mut list = Vec::new();
+    let mut behind = Vec::new();
     let at = |behind: &[u8]| 0x1000 + 8 * LOOKUPS.len() + behind.len();
     for (pointer, _) in LOOKUPS {
         for word in [at(&behind), pointer.len()] {
@@ -311,7 +316,9 @@ fn many_pointers_are_looked_up_at_once_in_the_body_and_in_other_documents() {
         }
         behind.extend(pointer.as_bytes());
     }
-    let (document, length, count) = (at(&behind), DOCUMENT.len(), LOOKUPS.len());
+    let document = at(&behind);
+    let length = DOCUMENT.len();
+    let count = LOOKUPS.len();
     let arguments = [list, behind, DOCUMENT.into()].concat();
     let list = format!("(i32.const 0x1000) (i32.const {count}) (i32.const 0x7c00)");
     for call in [
@@ -559,7 +566,8 @@ fn a_rehearsal_tells_the_mac_that_would_have_fitted_and_a_delivery_keeps_no_reco
     let guest = Guest::new(PROBE).mark("ARGUMENTS", &string(&mac_arguments(0, &[0; 32])));
     let plugin = load(&sandbox(), guest.mark("CALL", VERIFY_MAC));
     let probe = with_keys(&[OLD, NEW]);
-    let (delivery, setup) = (Arc::new(probe.delivery), Arc::new(probe.setup));
+    let delivery = Arc::new(probe.delivery);
+    let setup = Arc::new(probe.setup);
     let (handled, asked) = plugin.rehearse(&delivery, &setup).unwrap();
     assert_eq!(handled.key, None);
     match asked.as_slice() {

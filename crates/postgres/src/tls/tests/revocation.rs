@@ -31,11 +31,10 @@ fn list(issuer: &Identity, (from, until): (i32, i32), revoked: &[&Identity]) -> 
 
 #[tokio::test]
 async fn a_certificate_needs_a_current_list_of_its_issuer_that_does_not_revoke_it() {
-    let (authority, namesake) = (identity("ca", &[], None), identity("ca", &[], None));
-    let (leaf, other) = (
-        identity("db", &[], Some(&authority)),
-        identity("other", &[], None),
-    );
+    let authority = identity("ca", &[], None);
+    let namesake = identity("ca", &[], None);
+    let leaf = identity("db", &[], Some(&authority));
+    let other = identity("other", &[], None);
     let temporary = tempfile::tempdir().unwrap();
     let directory = temporary.path();
     for name in ["clean", "updated"] {
@@ -62,7 +61,8 @@ async fn a_certificate_needs_a_current_list_of_its_issuer_that_does_not_revoke_i
         let server = server_with(&certificate, leaf.key(), "");
         let base = server.url("postgres") + "?sslmode=verify-ca&sslrootcert=root.pem";
         for name in ["clean", "revoked", "root", "expired", "namesake", "other"] {
-            let (url, expected) = (format!("{base}&sslcrl={name}.crl"), name == "clean");
+            let url = format!("{base}&sslcrl={name}.crl");
+            let expected = name == "clean";
             let by_psql = psql_connects(&url, directory).await;
             assert_eq!(
                 (by_psql, connects(&url, directory).await),

@@ -23,7 +23,8 @@ fn lengths(der: &[u8]) -> (usize, usize) {
 
 /// Returns the elements of a DER sequence.
 pub(super) fn elements(der: &[u8]) -> Vec<&[u8]> {
-    let (mut rest, mut all) = (&der[lengths(der).0..], Vec::new());
+    let mut rest = &der[lengths(der).0..];
+    let mut all = Vec::new();
     while !rest.is_empty() {
         let (header, content) = lengths(rest);
         let (element, next) = rest.split_at(header + content);
@@ -72,7 +73,8 @@ pub(super) fn server_with(certificate: &str, key: &KeyPair, settings: &str) -> P
 
 #[tokio::test]
 async fn a_version_1_certificate_is_verified_as_psql_verifies_it() {
-    let (authority, namesake) = (identity("ca", &[], None), identity("ca", &[], None));
+    let authority = identity("ca", &[], None);
+    let namesake = identity("ca", &[], None);
     let temporary = tempfile::tempdir().unwrap();
     let directory = temporary.path();
     std::fs::write(directory.join("root.pem"), authority.pem()).unwrap();
@@ -112,7 +114,8 @@ async fn a_version_1_certificate_is_verified_as_psql_verifies_it() {
 
 #[tokio::test]
 async fn a_server_without_the_key_of_its_version_1_certificate_is_rejected() {
-    let (owner, other) = (identity("db", &[], None), identity("db", &[], None));
+    let owner = identity("db", &[], None);
+    let other = identity("db", &[], None);
     let chain = pem::certificates(version1(&owner, &owner).as_bytes()).unwrap();
     let settings = DatabaseSettings::from_url("postgres://localhost/a?sslmode=require").unwrap();
     for (version, signer, expected) in [

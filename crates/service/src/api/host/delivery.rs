@@ -202,7 +202,8 @@ impl DeliveryHost for TenantHost {
         name: &str,
         tenant: Option<TenantConfig>,
     ) -> Result<TestResult, DeliveryError> {
-        let (context, slot) = (self.context.load_full(), self.worker.upgrade());
+        let context = self.context.load_full();
+        let slot = self.worker.upgrade();
         let result = match (tenant, slot.as_deref().and_then(OnceLock::get)) {
             (Some(config), _) => {
                 // This reads the files that references name.
@@ -225,9 +226,10 @@ impl DeliveryHost for TenantHost {
 
     async fn preview(&self, input: PreviewInput) -> Result<EventPreview, String> {
         let context = self.context.load_full();
-        let audience = match input.is_restricted {
-            true => Audience::Tenant,
-            false => Audience::Api,
+        let audience = if input.is_restricted {
+            Audience::Tenant
+        } else {
+            Audience::Api
         };
         let built = tokio::task::spawn_blocking(move || {
             let loaded = &context.active.loaded;
@@ -268,7 +270,8 @@ impl DeliveryHost for TenantHost {
             who: request.who,
             reason: request.reason,
         };
-        let (parking, history) = (self.parking()?, self.recorder().unwrap_or_default());
+        let parking = self.parking()?;
+        let history = self.recorder().unwrap_or_default();
         let destinations = request.destinations.as_deref();
         let report = match request.tenant.as_str() {
             "" => {

@@ -95,8 +95,8 @@ impl PluginCatalog for TenantPlugins {
 impl TenantHost {
     /// Compiles an upload, unless it is the one in use or the one that was last checked.
     fn read_upload(&self, name: &str, content: &[u8]) -> Result<Arc<Upload>, String> {
-        let (TenantPlugins { context, uploads }, digest) =
-            (self.plugins(), crypto::sha256(content));
+        let TenantPlugins { context, uploads } = self.plugins();
+        let digest = crypto::sha256(content);
         let staged = self
             .staged
             .lock()

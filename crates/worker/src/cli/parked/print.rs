@@ -166,7 +166,9 @@ pub(super) fn table(keys: &[Row], out: &mut dyn Write) -> io::Result<()> {
 }
 
 fn key(row: &Row, command: &Command, out: &mut dyn Write) -> io::Result<()> {
-    let (name, state, events) = (line(&row.key), row.state.name(), count(row.events, "event"));
+    let name = line(&row.key);
+    let state = row.state.name();
+    let events = count(row.events, "event");
     writeln!(
         out,
         "key {name}  {state}  {events}  since {}\n",
@@ -215,7 +217,8 @@ fn event(parked: &ParkedEvent, out: &mut dyn Write) -> io::Result<()> {
     if let Some(failed) = &parked.failed {
         field(out, "failed at", failed.destination.lines())?;
         field(out, "error", failed.error.lines())?;
-        let (first, last) = (time(failed.first_at), time(failed.last_at));
+        let first = time(failed.first_at);
+        let last = time(failed.last_at);
         field(
             out,
             "attempts",
@@ -224,9 +227,8 @@ fn event(parked: &ParkedEvent, out: &mut dyn Write) -> io::Result<()> {
     } else {
         field(out, "attempts", ["0, not attempted yet"])?;
     }
-    let (whole, pair) = (event.whole(), |name: &str, value: &str| {
-        format!("{name}: {value}")
-    });
+    let whole = event.whole();
+    let pair = |name: &str, value: &str| format!("{name}: {value}");
     let body = if let Ok(received) = Received::read_unresolved(&whole) {
         field(out, "flags", &received.context.flags)?;
         field(out, "content type", received.content_type)?;

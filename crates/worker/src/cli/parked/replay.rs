@@ -72,16 +72,15 @@ impl<L: WorkerLocator> ReplayCommand<L> {
             }
             let selected = (&command, which.destination.as_deref());
             let report = store.run(selected, SkipUnit::Item, &WorkerHistory::default(), err).await?.report;
-            let failed = match report.changed {
-                true => watch(&store, which, &report, err).await?,
-                false => Vec::new(),
-            };
+            let failed = if report.changed {
+watch(&store, which, &report, err).await?
+} else {
+Vec::new()
+};
             Ok(ReplayReport { report, failed })
         })?;
-        let (keys, again) = (
-            replayed.report.keys.len() as u64,
-            replayed.failed.len() as u64,
-        );
+        let keys = replayed.report.keys.len() as u64;
+        let again = replayed.failed.len() as u64;
         print::to(out, |out| match (common.json, replayed.report.changed) {
             (true, _) => print::json(&replayed, out),
             (false, false) => print::report(&command, &replayed.report, &[], out),
@@ -120,9 +119,12 @@ async fn watch(
             count(left.len() as u64, "key")
         )
     };
-    let (mut told, mut told_at, mut moved_at) = (amount(&left), Instant::now(), Instant::now());
+    let mut told = amount(&left);
+    let mut told_at = Instant::now();
+    let mut moved_at = Instant::now();
     let _ = writeln!(err, "replaying {told}");
-    let (mut list, mut failed) = (Command::default(), Vec::new());
+    let mut list = Command::default();
+    let mut failed = Vec::new();
     list.which.key.clone_from(&which.filter.key);
     while !left.is_empty() {
         let page = store
@@ -144,18 +146,20 @@ async fn watch(
             })?;
         // Workers retry keys in name order, so progress happens on the first page that has an unfinished key.
         let next = page.report.next.clone();
-        match settle(&mut left, page.report, &mut failed) {
-            true => list.after = next,
-            false => sleep(POLL).await,
+        if settle(&mut left, page.report, &mut failed) {
+            list.after = next;
+        } else {
+            sleep(POLL).await
         }
         if told_at.elapsed() >= PROGRESS {
             told_at = Instant::now();
             if std::mem::replace(&mut told, amount(&left)) != told {
                 moved_at = told_at;
             }
-            let hint = match moved_at.elapsed() >= STALLED {
-                true => "; check that a worker is running and the destination is up",
-                false => "",
+            let hint = if moved_at.elapsed() >= STALLED {
+                "; check that a worker is running and the destination is up"
+            } else {
+                ""
             };
             let _ = writeln!(err, "{told} left{hint}");
         }

@@ -53,11 +53,9 @@ pub(super) fn obstacle(replay: &Replay, state: ReplayState) -> Option<String> {
 }
 
 pub(super) fn json(replay: &Replay, now: u64) -> Value {
-    let (request, progress, (cancelled_at, cancelled_by)) = (
-        &replay.request,
-        &replay.progress,
-        replay.cancelled.clone().unzip(),
-    );
+    let request = &replay.request;
+    let progress = &replay.progress;
+    let (cancelled_at, cancelled_by) = replay.cancelled.clone().unzip();
     json!({
         "id": replay.id, "state": replay.state(now).name(), "created_at": replay.created_at, "who": request.who,
         "reason": request.reason, "filter": request.filter, "to": request.to, "rate": request.rate, "new_key": request.new_key,
@@ -68,7 +66,8 @@ pub(super) fn json(replay: &Replay, now: u64) -> Value {
 
 pub(super) fn write_list(replays: &[Replay], now: u64, out: &mut dyn Write) -> io::Result<()> {
     let row = |replay: &Replay| {
-        let (request, progress) = (&replay.request, &replay.progress);
+        let request = &replay.request;
+        let progress = &replay.progress;
         [
             &*replay.id.to_string(),
             &time(replay.created_at),
@@ -128,7 +127,8 @@ pub(super) fn write_result(
     now: u64,
     out: &mut dyn Write,
 ) -> io::Result<()> {
-    let (state, counts) = (replay.state(now), replay.progress.counts);
+    let state = replay.state(now);
+    let counts = replay.progress.counts;
     let obstacle = obstacle(replay, state)
         .map(|text| format!("; {text}"))
         .unwrap_or_default();

@@ -66,9 +66,10 @@ impl Event {
 
     /// Returns a delivery of this event, signed with the current time.
     pub fn signed(&self, site: &RemoteSite) -> Signed {
-        match self.is_letter {
-            true => site.letter(&self.id, &self.group),
-            false => site.order(&self.id, &self.group),
+        if self.is_letter {
+            site.letter(&self.id, &self.group)
+        } else {
+            site.order(&self.id, &self.group)
         }
     }
 }

@@ -140,7 +140,8 @@ mod tests {
 
     #[test]
     fn lost_duplicated_reordered_and_altered_events_are_detected() {
-        let (a, b) = (message("a", 1), message("b", 2));
+        let a = message("a", 1);
+        let b = message("b", 2);
         assert_eq!(
             describe_errors(&[a.clone(), b.clone()]),
             (0, 0, String::new())

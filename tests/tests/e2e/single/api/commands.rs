@@ -31,10 +31,8 @@ const COMMANDS: &str = r#"
 
 /// Starts a gateway whose API has a fixed port, which the commands find in the file. It uses TLS.
 async fn start() -> (SingleSite, Gateway) {
-    let (site, created) = (
-        site_with(""),
-        rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap(),
-    );
+    let site = site_with("");
+    let created = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
     site.write("api.pem", created.cert.pem());
     site.write("api.key", created.signing_key.serialize_pem());
     site.write("admin.key", format!("\u{feff}{ADMIN}\r\n"));
@@ -48,7 +46,8 @@ async fn start() -> (SingleSite, Gateway) {
 
 #[tokio::test]
 async fn commands_onboard_change_and_delete_a_tenant() {
-    let (application, (site, gateway)) = (Application::start().await, start().await);
+    let application = Application::start().await;
+    let (site, gateway) = start().await;
     site.write("next.key", "the next secret of the provider\r\n");
     site.write(
         "orders.json",
@@ -56,7 +55,9 @@ async fn commands_onboard_change_and_delete_a_tenant() {
     );
     for line in COMMANDS.trim().replace("URL", &application.url).lines() {
         let fields: Vec<_> = line.split(" | ").map(str::trim).collect();
-        let (code, command, expected) = (fields[0].parse().unwrap(), fields[1], fields[2]);
+        let code = fields[0].parse().unwrap();
+        let command = fields[1];
+        let expected = fields[2];
         let printed = site.run(command, code).await;
         assert_contains(&printed, expected);
         assert!(!printed.contains("secret of the provider"), "{printed}");

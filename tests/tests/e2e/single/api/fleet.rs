@@ -8,10 +8,8 @@ use super::*;
 
 /// Creates tenants at one of two gateways, and sends an event to both as soon as the last `PUT` has returned.
 async fn events_follow_their_sources_at_once(rounds: usize) {
-    let (application, database) = (
-        Application::start().await,
-        Postgres::shared().database().await.unwrap(),
-    );
+    let application = Application::start().await;
+    let database = Postgres::shared().database().await.unwrap();
     // The file's tenant makes the gateways compile the plugin before they start.
     let sites =
         [(); 2].map(|()| site_with(&(shared(&database.url) + &application.tenant("filed", ""))));
@@ -45,10 +43,8 @@ async fn a_thousand_new_sources_work_at_both_gateways_at_once() {
 
 #[tokio::test]
 async fn running_and_restarted_gateways_accept_and_deliver_while_postgres_is_stopped() {
-    let (application, server) = (
-        Application::start().await,
-        Postgres::start("", &[]).unwrap(),
-    );
+    let application = Application::start().await;
+    let server = Postgres::start("", &[]).unwrap();
     let [site, new] = [(); 2].map(|()| site_with(&shared(&server.url("postgres"))));
     let gateway = site.serve().await;
     Client::of(&gateway).onboard("acme", &application).await;
@@ -71,7 +67,8 @@ async fn running_and_restarted_gateways_accept_and_deliver_while_postgres_is_sto
     until_drained(&gateway).await;
     gateway.kill().await.unwrap();
 
-    let (gateway, without_snapshot) = (site.serve().await, new.serve().await);
+    let gateway = site.serve().await;
+    let without_snapshot = new.serve().await;
     send(&gateway, "acme", "a2").await;
     application.receives(&["acme a1", "acme a2"]).await;
     assert_eq!(status(&gateway, "acme/unknown", SECRET, "a").await, 503);
@@ -89,11 +86,9 @@ async fn running_and_restarted_gateways_accept_and_deliver_while_postgres_is_sto
 
 #[tokio::test]
 async fn a_worker_that_is_cut_off_delays_the_events_of_a_changed_tenant_and_delivers_the_others() {
-    let (old, new, other) = (
-        Application::start().await,
-        Application::start().await,
-        Application::start().await,
-    );
+    let old = Application::start().await;
+    let new = Application::start().await;
+    let other = Application::start().await;
     let database = Postgres::shared().database().await.unwrap();
     let role = &database.name;
     database
@@ -164,14 +159,13 @@ async fn a_worker_that_is_cut_off_delays_the_events_of_a_changed_tenant_and_deli
 
 #[tokio::test]
 async fn a_machine_that_was_down_during_a_deletion_removes_its_own_data() {
-    let (application, database) = (
-        Application::start().await,
-        Postgres::shared().database().await.unwrap(),
-    );
+    let application = Application::start().await;
+    let database = Postgres::shared().database().await.unwrap();
     let [site, other] = [(); 2].map(|()| site_with(&(shared(&database.url) + "[history]\n")));
     // Only the control store is in this database, and it creates its own schema.
     assert_eq!(site.run("migrate", 0).await, "");
-    let (gateway, running) = (site.serve().await, other.serve().await);
+    let gateway = site.serve().await;
+    let running = other.serve().await;
     let client = Client::of(&running);
     application.mock.reject("/acme/orders p1", 422);
     client.onboard("acme", &application).await;

@@ -58,11 +58,9 @@ struct Platform {
 impl Platform {
     /// With a `database`, all stores are in PostgreSQL, and the worker is another process.
     async fn start(database: Option<&str>) -> Self {
-        let (own, other, archive) = (
-            Application::start().await,
-            Application::start().await,
-            Application::start().await,
-        );
+        let own = Application::start().await;
+        let other = Application::start().await;
+        let archive = Application::start().await;
         let stores = database.map_or("[history]\n".into(), |url| {
             format!(
                 "{}[history]\ndatabase = 'main'\n[parking]\ndatabase = 'main'\n[worker]\nadmin_listen = '127.0.0.1:0'\n\
@@ -235,7 +233,8 @@ impl Platform {
     }
 
     async fn a_replay_reaches_only_the_tenants_destination(&self) {
-        let (tenant, archived) = (&self.tenant, self.archive.mock.calls());
+        let tenant = &self.tenant;
+        let archived = self.archive.mock.calls();
         let replay = json!({ "filter": { "key": "p" }, "to": "app" });
         assert_eq!(
             tenant
@@ -262,7 +261,8 @@ impl Platform {
     }
 
     async fn a_destination_is_tested_paused_and_resumed(&self) {
-        let (tenant, calls) = (&self.tenant, self.own.mock.calls());
+        let tenant = &self.tenant;
+        let calls = self.own.mock.calls();
         assert_eq!(
             tenant.post("destinations/app/test", json!({}), 200).await["delivered"],
             true
@@ -480,7 +480,8 @@ async fn the_parked_keys_of_other_tenants_do_not_show_in_the_pages() {
 
 #[tokio::test]
 async fn a_tenant_token_can_retry_but_not_remove_the_events_of_its_pause() {
-    let (site, application) = (site_with(""), Application::start().await);
+    let site = site_with("");
+    let application = Application::start().await;
     let gateway = site.serve().await;
     let client = Client::of(&gateway);
     client.onboard("acme", &application).await;

@@ -6,10 +6,8 @@ use super::*;
 
 /// Returns the `hmac` plugin under the name `hmax`, which no gateway has.
 fn component() -> Vec<u8> {
-    let (mut bytes, name) = (
-        std::fs::read(setup::plugin("hmac")).unwrap(),
-        br#""name": "hmac""#,
-    );
+    let mut bytes = std::fs::read(setup::plugin("hmac")).unwrap();
+    let name = br#""name": "hmac""#;
     let start = bytes.windows(name.len()).position(|window| window == name);
     bytes[start.unwrap() + name.len() - 2] = b'x';
     bytes
@@ -35,10 +33,8 @@ async fn all_respond(gateways: &[Gateway], expected: u16) {
 
 #[tokio::test]
 async fn a_plugin_is_uploaded_once_served_everywhere_and_rolled_back() {
-    let (application, server) = (
-        Application::start().await,
-        Postgres::start("", &[]).unwrap(),
-    );
+    let application = Application::start().await;
+    let server = Postgres::start("", &[]).unwrap();
     let sites = [(); 2].map(|()| site_with(&shared(&server.url("postgres"))));
     let gateways = [sites[0].serve().await, sites[1].serve().await];
     let [first, second] = [0, 1].map(|index| Client::of(&gateways[index]));
@@ -98,7 +94,8 @@ async fn a_plugin_is_uploaded_once_served_everywhere_and_rolled_back() {
 async fn a_file_that_cannot_be_used_is_rejected_with_the_cause() {
     let site = site_with("");
     let gateway = site.serve().await;
-    let (client, good) = (Client::of(&gateway), preset("1", "X-Orders-Signature", &[]));
+    let client = Client::of(&gateway);
+    let good = preset("1", "X-Orders-Signature", &[]);
     for (name, content, cause) in [
         ("hmax", b"\0asm\x01\0\0\0".to_vec(), "module"),
         (

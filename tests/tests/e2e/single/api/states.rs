@@ -4,11 +4,9 @@ use super::*;
 
 #[tokio::test]
 async fn the_events_of_a_paused_or_disabled_tenant_wait_and_delay_nobody_else() {
-    let (own, other, archive) = (
-        Application::start().await,
-        Application::start().await,
-        Application::start().await,
-    );
+    let own = Application::start().await;
+    let other = Application::start().await;
+    let archive = Application::start().await;
     let site = site_with(&global(&archive));
     let gateway = site.serve().await;
     let client = Client::of(&gateway);
@@ -38,7 +36,8 @@ async fn the_events_of_a_paused_or_disabled_tenant_wait_and_delay_nobody_else() 
 
 #[tokio::test]
 async fn deleting_a_tenant_removes_its_parked_events_backlog_and_history_and_nothing_else() {
-    let (application, archive) = (Application::start().await, Application::start().await);
+    let application = Application::start().await;
+    let archive = Application::start().await;
     let site = site_with(&format!("[history]\n{}", global(&archive)));
     let gateway = site.serve().await;
     let client = Client::of(&gateway);
@@ -83,7 +82,8 @@ async fn deleting_a_tenant_removes_its_parked_events_backlog_and_history_and_not
 
 #[tokio::test]
 async fn the_queued_events_of_a_deleted_tenant_are_discarded() {
-    let (application, archive) = (Application::start().await, Application::start().await);
+    let application = Application::start().await;
+    let archive = Application::start().await;
     let site = site_with(&global(&archive));
     let mut command = gateway::command(site.path());
     command.args(["serve", "--role", "gateway"]);
@@ -106,10 +106,8 @@ async fn the_queued_events_of_a_deleted_tenant_are_discarded() {
 
 #[tokio::test]
 async fn the_time_of_a_pause_does_not_count_for_max_age() {
-    let (application, max_age) = (
-        Application::start().await,
-        std::time::Duration::from_secs(20),
-    );
+    let application = Application::start().await;
+    let max_age = std::time::Duration::from_secs(20);
     let mut site = site_with("");
     site.head += "max_age = '20s'\n";
     site.configure(API);

@@ -40,10 +40,8 @@ async fn survives(
 #[tokio::test]
 async fn events_are_delivered_while_sqlite_is_locked() {
     let site = SingleSite::new("");
-    let (catalog, lock) = (
-        site.path().join("history/catalog.sqlite"),
-        std::cell::OnceCell::new(),
-    );
+    let catalog = site.path().join("history/catalog.sqlite");
+    let lock = std::cell::OnceCell::new();
     let run = |sql| {
         lock.get_or_init(|| rusqlite::Connection::open(&catalog).unwrap())
             .execute_batch(sql)
@@ -76,7 +74,8 @@ async fn events_are_delivered_while_postgres_is_locked() {
 #[allow(clippy::print_stderr, reason = "the notice that the test cannot run")]
 async fn events_are_delivered_while_the_disk_of_the_history_is_full() {
     const KIBIBYTES: usize = 4096;
-    let (site, location) = (SingleSite::new(""), setup::directory());
+    let site = SingleSite::new("");
+    let location = setup::directory();
     let directory = location.path().join("disk");
     let Some(disk) = Tmpfs::mount(directory.clone(), KIBIBYTES).await else {
         return eprintln!("a full disk is not tested, since mounting is not permitted");

@@ -116,10 +116,8 @@ async fn a_replay_of_ten_thousand_events_survives_five_kills_in_order_per_key() 
 #[tokio::test]
 async fn two_workers_run_a_job_once_and_a_stopped_key_stays_stopped_after_a_handover() {
     const EVENTS: usize = 2000;
-    let (database, application) = (
-        Postgres::shared().database().await.unwrap(),
-        Application::start().await,
-    );
+    let database = Postgres::shared().database().await.unwrap();
+    let application = Application::start().await;
     let history = in_postgres(&database.url);
     let sites = [
         site_with(&history, &application, EVENTS).await,

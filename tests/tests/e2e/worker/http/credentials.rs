@@ -47,10 +47,8 @@ async fn credentials_that_an_application_repeats_reach_neither_log_nor_parking()
     ] {
         let echo =
             |request: &RecordedRequest| Some((400, format!("rejected {:?}", request.head.headers)));
-        let (site, application) = (
-            site_with_password().await,
-            MockServer::start(echo).await.unwrap(),
-        );
+        let site = site_with_password().await;
+        let application = MockServer::start(echo).await.unwrap();
         site.deliver_to(
             &application,
             &format!("secret_headers.X-Key = 'file:password'\n{settings}"),
@@ -79,7 +77,8 @@ async fn credentials_that_an_application_repeats_reach_neither_log_nor_parking()
 
 #[tokio::test]
 async fn concurrent_attempts_share_one_token_and_one_renewal_after_a_401() {
-    let (site, tokens) = (site_with_password().await, token_endpoint("\"3600\"").await);
+    let site = site_with_password().await;
+    let tokens = token_endpoint("\"3600\"").await;
     let valid = Arc::new(AtomicUsize::new(1));
     let current = Arc::clone(&valid);
     let application = MockServer::start(move |request| {
@@ -117,10 +116,8 @@ async fn concurrent_attempts_share_one_token_and_one_renewal_after_a_401() {
 
 #[tokio::test]
 async fn a_faulty_token_endpoint_is_named_without_quoting_it() {
-    let (trial, application) = (
-        DestinationTest::new(),
-        MockServer::with_status(401).await.unwrap(),
-    );
+    let trial = DestinationTest::new();
+    let application = MockServer::with_status(401).await.unwrap();
     trial.site.write("password", PASSWORD);
     let url = format!("http://{}/", application.address);
     for (response, expected) in [

@@ -57,14 +57,13 @@ async fn the_worker_and_listen_send_the_same_request_in_each_mode() {
         ("post", "POST /hooks", "/a%252Fb"),
         ("original", "PUT /hooks/a%2Fb?to=1%202", ""),
     ] {
-        let (site, application) = (
-            WorkerSite::new(SOURCES).await,
-            MockServer::with_status(200).await.unwrap(),
-        );
+        let site = WorkerSite::new(SOURCES).await;
+        let application = MockServer::with_status(200).await.unwrap();
         site.deliver_to(&application, &format!("request = '{mode}'"));
         site.edit("secrets = [\"file:signing.key\"]", "");
         put(&site, "/a%2Fb?to=1%202").await;
-        let (admin, to) = (site.consumed.gateway.admin, application.address);
+        let admin = site.consumed.gateway.admin;
+        let to = application.address;
         let arguments =
             format!("listen --admin {admin} --after 0 --request {mode} --to http://{to}/hooks");
         let mut listen = gateway::command(site.path());
@@ -96,10 +95,8 @@ async fn the_worker_and_listen_send_the_same_request_in_each_mode() {
 
 #[tokio::test]
 async fn no_sender_overrides_a_header_or_leaves_the_destinations_path() {
-    let (site, application) = (
-        WorkerSite::new(SOURCES).await,
-        MockServer::with_status(200).await.unwrap(),
-    );
+    let site = WorkerSite::new(SOURCES).await;
+    let application = MockServer::with_status(200).await.unwrap();
     site.deliver_to(&application, "request = 'original'\nheaders.X-Env = 'prod'");
     put(&site, "/a").await;
     put(&site, "/%2e%2e%2Fadmin").await;
@@ -121,10 +118,8 @@ async fn no_sender_overrides_a_header_or_leaves_the_destinations_path() {
 
 #[tokio::test]
 async fn a_kept_signature_is_not_cut_and_check_warns_of_its_timestamp() {
-    let (site, application) = (
-        WorkerSite::new(SOURCES).await,
-        MockServer::with_status(200).await.unwrap(),
-    );
+    let site = WorkerSite::new(SOURCES).await;
+    let application = MockServer::with_status(200).await.unwrap();
     site.deliver_to(&application, "");
     let mut request = sign::stripe(
         "acme/stripe",

@@ -54,10 +54,8 @@ impl Identity {
         let config = config.with_single_cert(vec![self.certificate.der().clone()], key);
         let acceptor = TlsAcceptor::from(Arc::new(config.expect("a pair")));
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-        let (address, plain) = (
-            listener.local_addr().expect("an address"),
-            application.address,
-        );
+        let address = listener.local_addr().expect("an address");
+        let plain = application.address;
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
                 if let (Ok(mut from), Ok(mut to)) = (
@@ -76,12 +74,11 @@ const TRUST: &str = "certificate_authorities = 'trusted.pem'\n";
 
 #[tokio::test]
 async fn a_trusted_certificate_must_still_be_current_and_name_the_host() {
-    let (trial, application) = (
-        DestinationTest::new(),
-        MockServer::with_status(200).await.unwrap(),
-    );
+    let trial = DestinationTest::new();
+    let application = MockServer::with_status(200).await.unwrap();
     let own = |name, year| Identity::new(name, year, None);
-    let (authority, other) = (own("authority", 2999), own("127.0.0.1", 2999));
+    let authority = own("authority", 2999);
+    let other = own("127.0.0.1", 2999);
     let issued = |year| Identity::new("127.0.0.1", year, Some(&authority));
     for (server, trusted, code, expected) in [
         (issued(2999), Some(&authority), 0, "ok"),
@@ -125,10 +122,8 @@ async fn a_trusted_certificate_must_still_be_current_and_name_the_host() {
 
 #[tokio::test]
 async fn a_client_certificate_is_presented_and_its_key_is_checked() {
-    let (trial, application) = (
-        DestinationTest::new(),
-        MockServer::with_status(200).await.unwrap(),
-    );
+    let trial = DestinationTest::new();
+    let application = MockServer::with_status(200).await.unwrap();
     let server = Identity::new("127.0.0.1", 2999, None);
     let client = Identity::new("worker", 2999, Some(&server));
     let url = format!(
@@ -167,10 +162,8 @@ async fn a_client_certificate_is_presented_and_its_key_is_checked() {
 
 #[tokio::test]
 async fn only_the_proxy_gets_the_proxys_credentials() {
-    let (trial, application) = (
-        DestinationTest::new(),
-        MockServer::with_status(200).await.unwrap(),
-    );
+    let trial = DestinationTest::new();
+    let application = MockServer::with_status(200).await.unwrap();
     let server = Identity::new("app.test", 2999, None);
     trial.site.write("trusted.pem", server.certificate.pem());
     for (url, upstream, line) in [
@@ -217,18 +210,18 @@ async fn only_the_proxy_gets_the_proxys_credentials() {
 
 #[tokio::test]
 async fn the_environments_proxy_needs_the_setting_and_the_target_is_still_filtered() {
-    let (trial, application) = (
-        DestinationTest::new(),
-        MockServer::with_status(200).await.unwrap(),
-    );
+    let trial = DestinationTest::new();
+    let application = MockServer::with_status(200).await.unwrap();
     let proxy = MockServer::proxy(application.address).await.unwrap();
     let via = format!("http://{}", proxy.address);
-    let (test, variables) = ("destinations test app", [("HTTP_PROXY", &*via)]);
+    let test = "destinations test app";
+    let variables = [("HTTP_PROXY", &*via)];
     let local = format!(
         "url = 'http://{}/'\nallow_private = true\n",
         application.address
     );
-    let (port, unresolvable) = (application.address.port(), "a".repeat(64));
+    let port = application.address.port();
+    let unresolvable = "a".repeat(64);
     for (arguments, destination, expected) in [
         ("check --offline", local.clone(), "HTTP_PROXY is ignored"),
         (test, local + "proxy = 'environment'", "ok: 200"),
@@ -259,11 +252,10 @@ async fn gateway_and_worker_reach_aws_through_a_proxy() {
         .await
         .unwrap();
     // Nothing listens at the endpoint, so only the proxy can reach the emulator.
-    let (endpoint, directory) = (format!("http://127.0.0.1:{}", port()), setup::directory());
-    let (queue, via) = (
-        format!("{endpoint}/000000000000/events.fifo"),
-        format!("proxy = 'http://{}'", proxy.address),
-    );
+    let endpoint = format!("http://127.0.0.1:{}", port());
+    let directory = setup::directory();
+    let queue = format!("{endpoint}/000000000000/events.fifo");
+    let via = format!("proxy = 'http://{}'", proxy.address);
     let backends = format!(
         "[aws]\nregion = 'eu-central-1'\nendpoint = '{endpoint}'\n{via}\n[queue]\nkind = 'sqs'\nsqs.url = '{queue}'\n"
     );

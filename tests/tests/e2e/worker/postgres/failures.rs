@@ -141,7 +141,8 @@ async fn events_wait_while_the_disk_is_full() {
         .sql
         .ask("SELECT pg_relation_filepath('hookgate.webhook_events')")
         .await;
-    let (file, aside) = (server.data().join(inbox), server.data().join("aside"));
+    let file = server.data().join(inbox);
+    let aside = server.data().join("aside");
     shop.sql.ask("CHECKPOINT").await;
     std::fs::rename(&file, &aside).unwrap();
     std::os::unix::fs::symlink("/dev/full", &file).unwrap();

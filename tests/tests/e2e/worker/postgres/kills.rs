@@ -93,10 +93,8 @@ async fn deliver_with_kills(server: &Postgres, options: &str) -> (Shop, usize) {
     let mut random = fastrand::Rng::with_seed(1);
     let copies: Vec<_> = (0..payments).map(|_| random.usize(1..=5)).collect();
     let messages: usize = copies.iter().sum();
-    let (shop, pooler) = (
-        Shop::at(server, filled(&copies).await).await,
-        server.pooler().unwrap(),
-    );
+    let shop = Shop::at(server, filled(&copies).await).await;
+    let pooler = server.pooler().unwrap();
     let queue = shop.consumed.consumer();
     let left = async || {
         let (waiting, at_work) = queue.depth().await;
@@ -113,7 +111,8 @@ async fn deliver_with_kills(server: &Postgres, options: &str) -> (Shop, usize) {
             .await
             .unwrap()
     };
-    let (mut workers, mut kills) = ([start(0).await, start(1).await], 0);
+    let mut workers = [start(0).await, start(1).await];
+    let mut kills = 0;
     while left().await > 0 {
         let goal = left().await.saturating_sub(random.usize(1..messages / 10));
         until("the queue shrinks", || async { left().await <= goal }).await;
@@ -133,7 +132,9 @@ async fn deliver_with_kills(server: &Postgres, options: &str) -> (Shop, usize) {
         .split('|')
         .map(|n| n.parse().unwrap())
         .collect();
-    let (effects, missing, doubled) = (counts[0], payments - counts[1], counts[0] - counts[1]);
+    let effects = counts[0];
+    let missing = payments - counts[1];
+    let doubled = counts[0] - counts[1];
     setup::report(&format!(
         "effects {effects} {missing} {doubled} {}",
         counts[2]

@@ -68,10 +68,8 @@ async fn events_wait_while_duckdb_is_missing_or_its_file_is_open() {
     shop.edit("\"duckdb\"", "'./duckdb'");
     let reported = run_cli(shop.path(), "check", 78).await;
     assert_contains(&reported, "hint: install DuckDB's command line program");
-    let (program, file) = (
-        duckdb::program().unwrap(),
-        shop.path().join("events.duckdb"),
-    );
+    let program = duckdb::program().unwrap();
+    let file = shop.path().join("events.duckdb");
     let mut reader = tokio::process::Command::new(&program);
     let mut reader = reader
         .arg(&file)
@@ -103,7 +101,8 @@ async fn events_wait_while_duckdb_is_missing_or_its_file_is_open() {
 #[tokio::test]
 async fn events_wait_for_their_bucket_and_their_staged_files_merge_into_one_row_each() {
     let shop = Shop::merging(2).await;
-    let (endpoint, bucket) = (emulator().endpoint(), format!("s3://lake-{}", shop.account));
+    let endpoint = emulator().endpoint();
+    let bucket = format!("s3://lake-{}", shop.account);
     shop.edit("s3://lake", &bucket);
     shop.edit("linger = \"5s\"", &format!("endpoint = '{endpoint}'"));
     let golden = include_str!("../../../../../crates/destinations/src/merge/golden/snowflake.sql");

@@ -149,7 +149,8 @@ async fn a_committed_event_is_published_under_its_effect_and_one_that_rolled_bac
 #[tokio::test]
 async fn relays_that_are_killed_publish_every_row_in_order() {
     let server = Postgres::start("default_transaction_isolation = serializable", &[]).unwrap();
-    let (shop, pooler) = (Relayed::at(&server).await, server.pooler().unwrap());
+    let shop = Relayed::at(&server).await;
+    let pooler = server.pooler().unwrap();
     let keys: Vec<_> = ('a'..='t').map(String::from).collect();
     for key in &keys {
         shop.write("mail", &numbered(key, 50)).await;

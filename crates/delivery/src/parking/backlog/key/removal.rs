@@ -24,12 +24,14 @@ impl KeyBacklog {
         reason: RemovalReason,
         continues_in: Option<BacklogState>,
     ) -> Result<Option<PlacedEntry>, ParkingError> {
-        let (position, size) = (&*entry.position, entry.size);
+        let position = &*entry.position;
+        let size = entry.size;
         while let Some(mut record) = self
             .corrected()
             .filter(|_| reason == RemovalReason::Delivered || self.is_leased())
         {
-            let (now, is_first) = (wall_ms(), record.first == position);
+            let now = wall_ms();
+            let is_first = record.first == position;
             let is_stored = is_first
                 || self
                     .entry_from(position)
@@ -64,13 +66,14 @@ impl KeyBacklog {
         while record.events > 0 && is_removed(&record.first) {
             let Some(found) = self.entry_from(&after_position(&record.first)).await? else {
                 self.refresh().await?;
-                return match self
+                return if self
                     .record
                     .as_ref()
                     .is_some_and(|stored| stored.version == record.version)
                 {
-                    true => Err(self.missing_entry()),
-                    false => Ok(None),
+                    Err(self.missing_entry())
+                } else {
+                    Ok(None)
                 };
             };
             (record.oldest, record.interrupted) = (found.entry.added_at.min(record.written_at), 0);
@@ -95,7 +98,9 @@ impl KeyBacklog {
         retried_at: Option<u64>,
     ) -> Result<(), ParkingError> {
         while let Some(mut record) = self.corrected().filter(|record| !record.is_waiting()) {
-            let (mut remove, mut bytes, mut examined) = (Vec::new(), 0, 0);
+            let mut remove = Vec::new();
+            let mut bytes = 0;
+            let mut examined = 0;
             while examined < positions.len()
                 && remove.len() < MAX_REMOVED
                 && bytes < MAX_REMOVED_BYTES

@@ -10,7 +10,8 @@ use super::*;
 
 /// Returns a gateway that spills, and whose claim store is down.
 fn spilling() -> (TestGateway<Weak>, TempDir) {
-    let (mut rig, directory) = (weak(), tempfile::tempdir().unwrap());
+    let mut rig = weak();
+    let directory = tempfile::tempdir().unwrap();
     let location = PayloadLocation::Directory(directory.path().into());
     rig.reconfigure(|gateway| {
         gateway.payloads = Some(PayloadStore::new(
