@@ -17,6 +17,7 @@ crates() { cargo tree --locked --edges normal --prefix none --format '{p}' -p "$
 # Tracing adds the OpenTelemetry SDK and exporter, with prost, rand and gzip. The gateway adds instant-acme, rcgen and proxy-header.
 # Templates add MiniJinja, and Kafka adds kafka-protocol. For templates, the worker also gets the gateway's Brotli and multipart decoders.
 # Methods and dates in templates add minijinja-contrib, jiff and jiff-core, and their compiled code adds self_cell.
+# Both programs use mimalloc.
 # The `hookgate` program includes the worker, and therefore its PostgreSQL client.
 is_over=0
 while read -r package budget; do
@@ -27,8 +28,8 @@ while read -r package budget; do
         echo "hint: \`cargo tree --edges normal -p $package --invert CRATE\` shows why CRATE is a dependency"
     fi
 done <<'BUDGETS'
-hookgate 410
-hookgate-consumer 278
+hookgate 402
+hookgate-consumer 291
 hookgate-freshness 107
 hookgate-message 25
 BUDGETS
