@@ -123,9 +123,9 @@ impl MockServer<String> {
                 log.lock().expect("no panic").push(text);
                 let mut server = TcpStream::connect(upstream).await?;
                 if head.starts_with(b"CONNECT ") {
-                    client.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await?
+                    client.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await?;
                 } else {
-                    server.write_all(&head).await?
+                    server.write_all(&head).await?;
                 }
                 tokio::io::copy_bidirectional(&mut client, &mut server).await
             }

@@ -246,7 +246,7 @@ async fn damage_to_any_acknowledged_commit_is_an_error_and_changes_no_file() {
     for (at, is_truncated) in places.flat_map(|at| [(at, false), (at, true)]) {
         let mut damaged = whole.clone();
         if is_truncated {
-            damaged.truncate(at)
+            damaged.truncate(at);
         } else {
             damaged[at] ^= 0x10;
         }

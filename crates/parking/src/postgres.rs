@@ -158,9 +158,9 @@ async fn finish(session: &Session<'_>, group: &str, sequence: &str) -> Result<bo
     };
     let effect = removed.try_get(0)?;
     if removed.try_get(1)? {
-        delete_progress(session, effect).await?
+        delete_progress(session, effect).await?;
     } else {
-        write_progress(session, effect, &[FINISHED.to_owned()]).await?
+        write_progress(session, effect, &[FINISHED.to_owned()]).await?;
     }
     let count = "UPDATE {schema}.parked_keys SET events = events - 1 WHERE key = $1 AND events > 1 RETURNING 1";
     if session.any(count, &[&group]).await? {

@@ -182,7 +182,7 @@ async fn s3_meets_the_contract() {
         let location =
             PayloadLocation::in_s3(&format!("s3://{}/some/prefix", S3Server::BUCKET), aws).unwrap();
         return if std::env::var("AWS_SECRET_ACCESS_KEY").unwrap() == S3Server::SECRET_KEY {
-            contract(location).await
+            contract(location).await;
         } else {
             an_unusable_store_is_not_taken_for_an_empty_one(location, "SignatureDoesNotMatch")
                 .await;

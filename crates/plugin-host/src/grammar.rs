@@ -473,9 +473,9 @@ impl Locators {
             if self.several {
                 joined(one)
                     .into_iter()
-                    .try_for_each(|part| locator(part, &self.kinds))?
+                    .try_for_each(|part| locator(part, &self.kinds))?;
             } else {
-                locator(one, &self.kinds)?
+                locator(one, &self.kinds)?;
             }
         }
         Ok(())

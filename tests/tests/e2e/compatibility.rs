@@ -34,9 +34,9 @@ pub fn copy(from: &Path, to: &Path) {
         let entry = entry.expect("an entry");
         let to = to.join(entry.file_name());
         if entry.file_type().expect("its type").is_dir() {
-            copy(&entry.path(), &to)
+            copy(&entry.path(), &to);
         } else {
-            drop(std::fs::copy(entry.path(), to).expect("a copy"))
+            std::fs::copy(entry.path(), to).expect("a copy");
         }
     }
 }

@@ -170,7 +170,7 @@ fn a_store_of_version_4_records_parking_ids_after_its_upgrade() {
     store.execute("ALTER TABLE {head} DROP COLUMN parking_ids");
     let store = ControlStore::open_existing(&location).unwrap().unwrap();
     let insert = |store: &ControlStore, id: &str| {
-        let record = crate::ParkingRecord {
+        let record = ParkingRecord {
             id: id.into(),
             ..Default::default()
         };

@@ -163,9 +163,9 @@ impl Command {
                 break;
             }
             if self.spares(&row) {
-                report.spared.push(row)
+                report.spared.push(row);
             } else {
-                report.keys.push(row)
+                report.keys.push(row);
             }
         }
         // Reads that are no longer polled would keep their connections.

@@ -145,13 +145,13 @@ impl RouteIndex {
         let mut index = Self::default();
         for (position, route) in routes.iter().enumerate() {
             if route.tenant.contains('*') {
-                index.shared.push(position)
+                index.shared.push(position);
             } else {
                 index
                     .by_tenant
                     .entry(route.tenant.clone())
                     .or_default()
-                    .push(position)
+                    .push(position);
             }
         }
         index.names_notifications = routes.iter().any(Route::names_notifications);

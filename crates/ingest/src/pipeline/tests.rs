@@ -273,9 +273,9 @@ async fn a_signature_is_timely_up_to_and_including_its_bounds() {
             assert!(
                 matches!(outcome, Outcome::Accepted(_)),
                 "{signed_at}: {outcome:?}"
-            )
+            );
         } else {
-            assert_eq!(outcome, Outcome::Rejected(RejectKind::Stale), "{signed_at}")
+            assert_eq!(outcome, Outcome::Rejected(RejectKind::Stale), "{signed_at}");
         }
     }
 }

@@ -41,7 +41,7 @@ pub(super) fn join(
         if own.contains(&name) || name == b"_method" {
             has_whole_query = false;
         } else {
-            parameters.push(pair)
+            parameters.push(pair);
         }
     }
     if !parameters.is_empty() {

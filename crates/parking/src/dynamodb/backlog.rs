@@ -167,9 +167,9 @@ impl DynamoParking {
                 Ok(Some(refused)) => {
                     for (write, is_refused) in batch.into_iter().zip(refused) {
                         if is_refused {
-                            results.push((write.0, Ok(false)))
+                            results.push((write.0, Ok(false)));
                         } else {
-                            pending.push_back(write)
+                            pending.push_back(write);
                         }
                     }
                 }

@@ -184,9 +184,9 @@ impl<'a, D: Deliver, P: Parking> Sender<'a, D, P> {
                 queue.last_read = item.event;
                 if is_stopped {
                     self.job
-                        .finish_item(&queue.name, item, ReplayOutcome::Blocked)
+                        .finish_item(&queue.name, item, ReplayOutcome::Blocked);
                 } else {
-                    queue.push(item)
+                    queue.push(item);
                 }
             }
         }

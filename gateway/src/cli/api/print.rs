@@ -52,9 +52,9 @@ pub(super) fn fields(prefix: &str, object: &Value, out: &mut dyn Write) -> io::R
     for (key, value) in object.as_object().into_iter().flatten() {
         let key = format!("{prefix}{}", escape::line(key));
         if value.is_object() && !value["stored"].is_string() && !value["reference"].is_string() {
-            fields(&format!("{key}."), value, out)?
+            fields(&format!("{key}."), value, out)?;
         } else {
-            writeln!(out, "{key} = {}", text(value))?
+            writeln!(out, "{key} = {}", text(value))?;
         }
     }
     Ok(())

@@ -252,7 +252,7 @@ impl KeyBacklog {
         if is_applied {
             self.record = after;
         } else {
-            self.refresh().await?
+            self.refresh().await?;
         }
         Ok(is_applied)
     }

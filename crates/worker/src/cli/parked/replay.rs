@@ -149,7 +149,7 @@ async fn watch(
         if settle(&mut left, page.report, &mut failed) {
             list.after = next;
         } else {
-            sleep(POLL).await
+            sleep(POLL).await;
         }
         if told_at.elapsed() >= PROGRESS {
             told_at = Instant::now();
